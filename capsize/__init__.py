@@ -5,10 +5,7 @@ A toolkit that tests Raft systems for correctness, in the style of Jepsen. ARCHI
 
 from pathlib import Path
 
-from capsize import renamed
 from capsize.version import __version__ as __version__
-
-renamed.install()
 
 if not (Path(__path__[0]) / "raft").is_dir():
     # In GitHub's ZIP and in checkouts on Windows, the links to ../raft, ../checker … are text files.

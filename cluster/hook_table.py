@@ -34,10 +34,6 @@ class HookRow:
     """Whether it is called for a stopped node, so that its client may fail to connect."""
     maelstrom: bool = False
     """Whether a Maelstrom program can answer it. That excludes hooks that need files, failpoints or the router."""
-    name_reserved: bool = True
-    """False if older adapters may use the name for something else. Then only a method with its arguments counts."""
-    catches_typos: bool = True
-    """Whether a method with a similar name is refused. Older adapters may have methods such as `checked`."""
 
 
 def _are_texts(result: object) -> bool:
@@ -77,7 +73,6 @@ HOOK_TABLE: Mapping[str, HookRow] = {
         accepts=_are_texts_by_name,
         capability=False,
         constant=True,
-        catches_typos=False,
     ),
     "status": HookRow(timeout_s=None, returns="a NodeStatus"),
     "traces": HookRow(returns="a tuple of file names", accepts=_are_texts, request=False, constant=True),
@@ -107,12 +102,12 @@ HOOK_TABLE: Mapping[str, HookRow] = {
     "library": HookRow(
         timeout_s=1500.0, extended_by="start_timeout_s", returns="a Library", request=False, constant=True
     ),
-    "release": HookRow(returns='a release, such as "3.6.17"', constant=True, maelstrom=True, name_reserved=False),
-    "set_up_cluster": HookRow(timeout_s=30.0, maelstrom=True, catches_typos=False),
-    "learners": HookRow(returns=_NODE_NAMES, accepts=_are_texts, maelstrom=True, name_reserved=False),
-    "force_alone": HookRow(timeout_s=60.0, extended_by="start_timeout_s", node_stopped=True, name_reserved=False),
-    "backup": HookRow(timeout_s=60.0, extended_by="start_timeout_s", returns="bytes", name_reserved=False),
-    "restore": HookRow(timeout_s=120.0, extended_by="start_timeout_s", node_stopped=True, name_reserved=False),
-    "group_of": HookRow(returns="the name of a group, or None", constant=True, name_reserved=False),
+    "release": HookRow(returns='a release, such as "3.6.17"', constant=True, maelstrom=True),
+    "set_up_cluster": HookRow(timeout_s=30.0, maelstrom=True),
+    "learners": HookRow(returns=_NODE_NAMES, accepts=_are_texts, maelstrom=True),
+    "force_alone": HookRow(timeout_s=60.0, extended_by="start_timeout_s", node_stopped=True),
+    "backup": HookRow(timeout_s=60.0, extended_by="start_timeout_s", returns="bytes"),
+    "restore": HookRow(timeout_s=120.0, extended_by="start_timeout_s", node_stopped=True),
+    "group_of": HookRow(returns="the name of a group, or None", constant=True),
 }
 """Messages list hooks in this order."""

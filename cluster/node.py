@@ -21,7 +21,6 @@ from capsize.cluster.agent.protocol import begin
 from capsize.cluster.agent.results import ProcessState
 from capsize.cluster.fetch.executables import why_unfit
 from capsize.cluster.fetch.platforms import PROBE, Platform
-from capsize.cluster.former_methods import former_method
 from capsize.cluster.link_quality import Arrivals, LinkQuality
 from capsize.errors import BackendError, Refused
 
@@ -149,9 +148,6 @@ class Node:
         self._assigned_ports: set[int] = set()
         self._why_no_disks = why_no_disks
         self._boot = ""
-
-    if not TYPE_CHECKING:  # type checkers must still find misspelled names
-        __getattr__ = former_method
 
     def __repr__(self) -> str:
         return f"<node {self.name} at {self.address}>"

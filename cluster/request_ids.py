@@ -24,14 +24,9 @@ CLIENT_BITS = 52
 """Every JSON parser keeps such a number exact. It is random, because clients are made in several processes."""
 
 
-def deduplicates(system: System) -> bool:
-    """Return whether the adapter declares that. An older adapter may use the attribute's name for something else."""
-    return system.deduplicates_requests is True
-
-
 def with_request_ids(system: System, client: Client, reads: Collection[str]) -> Client:
     """Return a client that gives ids to all requests but `reads`; `client` itself if the server knows no ids."""
-    return IdentifyingClient(client, reads) if deduplicates(system) else client
+    return IdentifyingClient(client, reads) if system.deduplicates_requests else client
 
 
 @dataclass(frozen=True, slots=True)

@@ -19,11 +19,9 @@ class Role:
             raise ValueError(f"count is {self.count}; expected 1 or more")
 
 
-def declared_roles(roles: object) -> dict[str, Role]:
-    """Return the roles in `System.roles`. An older adapter may keep something else under that name."""
-    if not isinstance(roles, Mapping):
-        return {}
-    return {name: role for name, role in roles.items() if isinstance(role, Role)}
+def are_roles(value: object) -> bool:
+    """Return whether `value` can be `System.roles`."""
+    return isinstance(value, Mapping) and all(isinstance(role, Role) for role in value.values())
 
 
 def role_names(roles: Mapping[str, Role], nodes: Sequence[str]) -> dict[str, str]:
@@ -32,7 +30,7 @@ def role_names(roles: Mapping[str, Role], nodes: Sequence[str]) -> dict[str, str
     >>> role_names({"master": Role(1), "store": Role(2)}, ["n1", "n2", "n3"])
     {'n1': 'master', 'n2': 'store', 'n3': 'store'}
     """
-    in_order = [name for name, role in declared_roles(roles).items() for _ in range(role.count)]
+    in_order = [name for name, role in roles.items() for _ in range(role.count)]
     return dict(zip(nodes, in_order, strict=False))
 
 

@@ -6,7 +6,6 @@ has. `choice` and `number` read options.
 
 from __future__ import annotations
 
-import inspect
 from abc import ABC, abstractmethod
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -17,7 +16,7 @@ from capsize.cluster.hook_table import HOOK_TABLE
 from capsize.cluster.known_bugs import KnownBug
 from capsize.cluster.link_quality import LinkQuality
 from capsize.cluster.node import Command, Node
-from capsize.cluster.roles import Role, declared_roles
+from capsize.cluster.roles import Role, are_roles
 from capsize.config import DEFAULT_FAULTS, FaultProfile
 from capsize.errors import UsageError
 
@@ -262,8 +261,8 @@ class System(ABC):
 
     def __init_subclass__(cls, **arguments: Any) -> None:
         super().__init_subclass__(**arguments)
-        if roles := declared_roles(cls.roles):
-            cls.node_count = sum(role.count for role in roles.values())
+        if are_roles(cls.roles) and cls.roles:  # the loader explains a wrong value
+            cls.node_count = sum(role.count for role in cls.roles.values())
 
     def __init__(self, **options: Any) -> None:
         self.chosen = options
@@ -450,26 +449,11 @@ class System(ABC):
 
     def capabilities(self) -> frozenset[str]:
         """Return the optional hooks this adapter overrides, by name."""
-        own = (name for name in OPTIONAL if getattr(type(self), name) is not getattr(System, name))
-        return frozenset(name for name in own if is_hook(self, name))
+        return frozenset(name for name in OPTIONAL if getattr(type(self), name) is not getattr(System, name))
 
 
 OPTIONAL = tuple(name for name, row in HOOK_TABLE.items() if row.capability)
 """The optional hooks, in the order they are listed."""
-
-
-def is_hook(adapter: System | type[System], name: str) -> bool:
-    """Return whether the attribute `name` of `adapter` is that hook, and not something else of the same name.
-
-    Adapters that are older than a hook may have an attribute, or a method with other arguments, of its name.
-    """
-    if HOOK_TABLE[name].name_reserved:
-        return True
-    cls = adapter if isinstance(adapter, type) else type(adapter)
-    if not all(inspect.isfunction(inspect.getattr_static(owner, name)) for owner in (adapter, cls)):
-        return False
-    given, expected = (inspect.signature(getattr(owner, name)).parameters for owner in (cls, System))
-    return len(given) == len(expected)
 
 
 def why_without(system: System, hooks: Iterable[str]) -> str:

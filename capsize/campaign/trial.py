@@ -14,7 +14,7 @@ from capsize.analysis.ignoring import first_ignored
 from capsize.diagnosis.catalog import anomaly_name
 from capsize.errors import UsageError
 from capsize.history.store import read_json
-from capsize.history.versions import version_of_trial
+from capsize.history.versions import VERSIONS
 from capsize.nemesis.schedule import Schedule, parse
 from capsize.text.formatting import count
 
@@ -64,7 +64,7 @@ class Trial:
 
     def as_file(self) -> dict[str, Any]:
         """Return the content of a trial.json."""
-        return {"version": version_of_trial(self.options), **self.to_json()}
+        return {"version": VERSIONS[TRIAL], **self.to_json()}
 
     @staticmethod
     def from_json(data: Mapping[str, Any]) -> Trial:

@@ -15,7 +15,7 @@ from capsize.cluster.client import Client
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.failed_start import FailedTries, examine_start
 from capsize.cluster.node import Node
-from capsize.cluster.request_ids import IdentifyingClient, deduplicates, with_request_ids
+from capsize.cluster.request_ids import IdentifyingClient, with_request_ids
 from capsize.cluster.system import System
 from capsize.errors import AdapterError, Declined, in_words
 from capsize.history.operation import Invocation, Reply, Value
@@ -49,7 +49,7 @@ def tried(step: Callable[[], T]) -> T:
 
 def with_identified_commands(system: System) -> System:
     """Return `system` with clients that give request ids to the commands, as `Workload.fit` does in a run."""
-    if deduplicates(system):
+    if system.deduplicates_requests:
         make = system.client
         system.client = lambda node, process: IdentifyingClient(make(node, process), READS)  # type: ignore[method-assign]
     return system

@@ -20,15 +20,13 @@ from capsize.history.cluster.script_lines import SCRIPTS
 from capsize.history.extras import dump_json
 from capsize.history.live import LiveView
 from capsize.history.operation import NEMESIS, Invocation, Outcome, Value, keys_of
-from capsize.history.store import store_errors
-from capsize.history.versions import FIRST, version_of_event
+from capsize.history.store import HISTORY_HEADER, store_errors
 
 
 class Recorder:
     """Writes one history file, from any thread. `failure` is set after a failed write."""
 
-    def __init__(self, path: Path, clock: Clock, *, model: str | None = None) -> None:
-        """`model` is the name of the model that will check the history."""
+    def __init__(self, path: Path, clock: Clock) -> None:
         self.path = path
         self.failure: StoreError | None = None
         self.outcomes: Counter[str] = Counter()
@@ -48,8 +46,7 @@ class Recorder:
         with store_errors(path, "write the history"):
             self._file = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o644)
         self._size = 0
-        self._model, self._version = model, FIRST
-        self._write(_header(FIRST))
+        self._write(HISTORY_HEADER)
 
     def invoke(self, process: int, op: Invocation, node: str, *, final: bool = False) -> None:
         """Record an invocation, before the request is sent."""
@@ -119,22 +116,12 @@ class Recorder:
 
     def _event(self, event: dict[str, Any]) -> None:
         """Fill in the index and the time of `event`, and write it."""
-        if (version := version_of_event(event, self._model)) > self._version:
-            self._raise_version(version)
         # Times are unique, so that consecutive events never look concurrent.
         now_ns = self._clock.now_ns()
         event["time_ns"] = self._time_ns = now_ns if now_ns > self._time_ns else self._time_ns + 1
         event["index"] = self._index
         self._write(dump_json(event) + b"\n")
         self._index += 1
-
-    def _raise_version(self, version: int) -> None:
-        """Overwrite the header. This comes before the line that needs it, so capsize may be killed at any time."""
-        try:
-            os.pwrite(self._file, _header(version), 0)  # no new descriptor: there may be none left
-        except OSError as error:
-            self._fail(error)
-        self._version = version
 
     def _write(self, line: bytes) -> None:
         if self.failure is not None:
@@ -157,11 +144,6 @@ class Recorder:
         except StoreError as failure:
             self.failure = failure
             raise
-
-
-def _header(version: int) -> bytes:
-    """Return the first line. It has the same length up to version 9."""
-    return b'{"capsize":"history","version":%d}\n' % version
 
 
 def _client_event(process: int, kind: str, op: Invocation, node: str) -> dict[str, Any]:

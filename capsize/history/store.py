@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any
 
 from capsize.credentials import masked
 from capsize.errors import StoreError, UsageError
-from capsize.history.versions import FIRST, check_version
+from capsize.history.versions import FIRST, VERSIONS, check_version
 
 if TYPE_CHECKING:
     from datetime import datetime
@@ -32,6 +32,7 @@ RUN, HISTORY, SCHEDULE, VERDICT, REPORT, ISSUE, LOG = (
     "issue.md",
     "capsize.log",
 )
+HISTORY_HEADER = b'{"capsize":"history","version":%d}\n' % VERSIONS[HISTORY]
 RAFT_LOG = "raft-log.jsonl"
 """The entries of a node's Raft log at the end of the run: one for each line, the oldest first."""
 DATA, STACKS = "data", "stacks"

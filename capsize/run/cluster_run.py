@@ -235,7 +235,7 @@ class ClusterRun:
         self.first_members = ask_members(cluster)
         self.clock = MonotonicClock()
         self.record.add_clock(self.clock.origin_ns)
-        self.recorder = Recorder(self.record.folder / store.HISTORY, self.clock, model=self.record.metadata["model"])
+        self.recorder = Recorder(self.record.folder / store.HISTORY, self.clock)
         self._stack.callback(self.recorder.close)
         local_folders = [Path(node.root) for node in cluster.nodes if cluster.backend.name == "local"]
         self.watch = MachineWatch(self.recorder, self.clock, [self.record.folder, *local_folders])

@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import Any
 
 from capsize.checker.explain.effects import PLAIN_WRITES
-from capsize.checker.models.model import Inconsistent, Model, step_cost_of
+from capsize.checker.models.model import Inconsistent, Model
 from capsize.history.columns import History
 from capsize.history.edits import with_cells
 from capsize.history.operation import Operation
@@ -22,7 +22,7 @@ class WithUnapplied(Model[Any]):
 
     def __init__(self, model: Model[Any]) -> None:
         self.model, self.anonymous = model, model.anonymous
-        self.step_cost = step_cost_of(model)
+        self.step_cost = model.step_cost
 
     def init(self) -> Any:
         """Return the first state of the model."""

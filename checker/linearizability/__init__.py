@@ -43,7 +43,6 @@ def check_linearizable(
     *,
     budget: Budget | None = None,
     progress: Progress | None = None,
-    plain: bool = False,
 ) -> Verdict:
     """Decide whether `history` is linearizable with respect to `model`.
 
@@ -53,8 +52,6 @@ def check_linearizable(
     operations open at once.
 
     A restore or a forced recovery in the history may lose what `checker/rollbacks` allows.
-
-    `plain` has no effect; programs for earlier releases pass it.
 
     Raises UsageError if the history has operation types that the model does not know.
     """

@@ -30,7 +30,7 @@ from capsize.checker.budget import Budget
 from capsize.checker.linearizability.outcome import LAST_SHOWN, Exhausted, Illegal, Legal, Outcome
 from capsize.checker.models import FencedLock
 from capsize.checker.models.apart import Apart, distinguish_types
-from capsize.checker.models.model import Inconsistent, Model, TooManyStates, answered, step_cost_of, typed
+from capsize.checker.models.model import Inconsistent, Model, TooManyStates, answered, typed
 from capsize.history.assembly.ordering import own_order
 from capsize.history.columns import History
 from capsize.history.operation import Operation
@@ -251,7 +251,7 @@ class _Frontier:
         question = (state, self.kinds[index])
         if question in self.memory:
             return self.memory[question]
-        self.steps += step_cost_of(self.model)
+        self.steps += self.model.step_cost
         following = self.model.step(state, self.operations[index])
         answer = None if isinstance(following, Inconsistent) else (following,)
         size = sys.getsizeof(following)

@@ -10,7 +10,7 @@ import sys
 from collections.abc import Hashable, Iterable
 from typing import Any
 
-from capsize.checker.models.model import Inconsistent, Model, step_cost_of, typed
+from capsize.checker.models.model import Inconsistent, Model, typed
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
 
@@ -40,7 +40,7 @@ class Apart(Model[Box]):
     def __init__(self, model: Model[Any]) -> None:
         self.model = model
         self.name, self.words, self.anonymous = model.name, model.words, model.anonymous
-        self.step_cost = step_cost_of(model)
+        self.step_cost = model.step_cost
 
     def init(self) -> Box:
         """Return the first state of the wrapped model."""

@@ -98,12 +98,6 @@ class Model(ABC, Generic[S]):
         return repr(state)
 
 
-def step_cost_of(model: Model[Any]) -> int:
-    """Return `step_cost`, unless the model is older than that member and uses its name for something else."""
-    cost: object = model.step_cost
-    return cost if type(cost) is int and cost > 0 else Model.step_cost
-
-
 def refuse_others(history: History, f: str, kinds: tuple[type, ...], expected: str, *, asked: bool = False) -> None:
     """Raise UsageError if an answer to an `f` (with `asked`: the value of one) is neither nil nor one of `kinds`."""
     for value in history.arguments(f) if asked else history.answers(f):

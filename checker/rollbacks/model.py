@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from capsize.checker.models.model import Inconsistent, Model, step_cost_of
+from capsize.checker.models.model import Inconsistent, Model
 from capsize.checker.rollbacks.eras import unanswered
 from capsize.history.operation import Operation
 
@@ -29,7 +29,7 @@ class WithBackups(Model[State]):
 
     def __init__(self, model: Model[Any], count: int, attempted: Sequence[Operation]) -> None:
         self.model, self.count, self.attempted = model, count, attempted
-        self.name, self.anonymous, self.step_cost = model.name, model.anonymous, step_cost_of(model)
+        self.name, self.anonymous, self.step_cost = model.name, model.anonymous, model.step_cost
 
     def init(self) -> State:
         """Return the first state of the wrapped model, without backups."""
@@ -75,7 +75,7 @@ class WithLogs(Model[LoggedState]):
 
     def __init__(self, model: WithBackups, logged: Sequence[Operation]) -> None:
         self.model, self.logged = model, logged
-        self.name, self.anonymous, self.step_cost = model.name, model.anonymous, step_cost_of(model)
+        self.name, self.anonymous, self.step_cost = model.name, model.anonymous, model.step_cost
 
     def init(self) -> LoggedState:
         """Return the first state of the wrapped model, with empty logs."""

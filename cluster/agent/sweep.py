@@ -37,9 +37,6 @@ ROOT = re.compile(r"^/var/tmp/capsize-(?P<label>.+)-n\d+$")
 PROGRAM = re.compile(r"'(?P<root>/var/tmp/capsize-.+-n\d+)/agent\.zip'.* capsize\.cluster\.(?P<module>[\w.]+) ")
 """Matches the script of a program that was started by `launch.command` on a host."""
 
-EARLIER_AGENT = b'"""The agent: one process on each node that carries out the requests of the controller.'
-"""How the agent of earlier versions begins, which was one file."""
-
 
 # -- disks -------------------------------------------------------------------------------------------------------
 def loops() -> list[tuple[str, str]]:
@@ -198,8 +195,6 @@ def has_agent(root: str) -> bool:
         with zipfile.ZipFile(f"{root}/agent.zip") as archive:
             return "capsize/cluster/agent/server.py" in archive.namelist()
     except (OSError, zipfile.BadZipFile):
-        with contextlib.suppress(OSError), open(f"{root}/agent.py", "rb") as file:
-            return file.readline().startswith(EARLIER_AGENT)
         return False
 
 

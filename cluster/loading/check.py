@@ -9,8 +9,8 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from capsize.cluster.hook_table import HOOK_TABLE
-from capsize.cluster.roles import declared_roles
-from capsize.cluster.system import OPTIONAL, RareState, System, is_hook
+from capsize.cluster.roles import are_roles
+from capsize.cluster.system import OPTIONAL, RareState, System
 
 HOOKS: Mapping[str, inspect.Signature] = {
     name: inspect.signature(member)
@@ -42,13 +42,12 @@ def validate(cls: object) -> list[str]:
     for name, signature in HOOKS.items():
         if name in cls.__abstractmethods__:
             problems.append(f"{name}{_shown(signature)} is missing")
-        elif getattr(cls, name) is not getattr(System, name) and is_hook(cls, name):
+        elif getattr(cls, name) is not getattr(System, name):
             problems += _hook_problems(cls, name, signature)
     for name, member in vars(cls).items():
-        if name in HOOKS or not inspect.isfunction(member):
+        if name in HOOKS or name.startswith("_") or not inspect.isfunction(member):
             continue
-        older = [hook for hook, row in HOOK_TABLE.items() if row.name_reserved and row.catches_typos]
-        near = difflib.get_close_matches(name, older, n=1, cutoff=0.8)
+        near = difflib.get_close_matches(name, HOOK_TABLE, n=1, cutoff=0.8)
         if near and near[0] not in vars(cls):
             problems.append(f"{name} is not a hook; did you mean {near[0]}?")
     return problems + _attribute_problems(cls)
@@ -84,7 +83,7 @@ def _attribute_problems(cls: type[System]) -> list[str]:
             f"left_out names {hook!r}; expected one of {known}" for hook in cls.left_out if hook not in OPTIONAL
         ]
     problems += _pattern_problems(cls)
-    roles = declared_roles(cls.roles)
+    roles = cls.roles if are_roles(cls.roles) else {}
     if roles and not any(role.clients for role in roles.values()):
         problems.append("roles: clients must talk to at least one role")
     for name in roles:
@@ -142,6 +141,8 @@ ATTRIBUTES: Mapping[str, tuple[str, Callable[[Any], bool]]] = {
         "a number of nodes, or 0 for any number",
         lambda value: type(value) is int and value >= 0,
     ),
+    "roles": ("a dict: name -> Role", are_roles),
+    "deduplicates_requests": ("True or False", lambda value: isinstance(value, bool)),
     "downgrades": ('"always", "series", "settings" or ""', lambda value: value in ("always", "series", "settings", "")),
     "workloads": ("a tuple of workloads, e.g. ('register',)", lambda value: _are_names(value, tuple, list)),
     "unfair": ("a dict: what a fault does or needs -> why it is unfair", _is_texts_by_name),

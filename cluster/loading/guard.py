@@ -14,7 +14,7 @@ from capsize.cluster.client import in_background
 from capsize.cluster.hook_table import HOOK_TABLE
 from capsize.cluster.loading.check import HOOKS, brief
 from capsize.cluster.node import Node
-from capsize.cluster.system import System, is_hook
+from capsize.cluster.system import System
 from capsize.errors import AdapterError, CapsizeError, DefiniteError, in_words, line_of
 
 S = TypeVar("S", bound=System)
@@ -23,7 +23,7 @@ S = TypeVar("S", bound=System)
 def guard(system: S) -> S:
     """Wrap every hook of `system`: a hook that fails, hangs or returns a wrong type then raises AdapterError."""
     for name in HOOKS:
-        if is_hook(system, name) and not _guarded(getattr(system, name)):
+        if not _guarded(getattr(system, name)):
             setattr(system, name, _guard_hook(system, name, getattr(system, name)))
     return system
 

@@ -3,7 +3,6 @@
 import pytest
 
 from capsize.history.unknown_replies import UnknownReply, count_unknown_replies, patterns_of
-from capsize.history.versions import version_of_event
 
 
 def counted(*texts):
@@ -50,9 +49,3 @@ def test_a_very_long_reply_keeps_its_ends_and_what_tells_it_from_others():
     assert counted("500 " + "x" * 10**6 + " lost") == {"500 " + "x" * 96 + "*" + "x" * 95 + " lost": 1}
     patterns = counted(*(f"500 {'x ' * 900}{word}{' y' * 900}" for word in ("refused", "lost")))
     assert [("refused" in each, "lost" in each, len(each) < 400) for each in patterns] == [(1, 0, 1), (0, 1, 1)]
-
-
-def test_earlier_releases_refuse_a_history_with_an_unknown_reply():
-    error = {"error": str(UnknownReply("409 held", "c.go"))}
-    events = [{"process": 1, "f": "lock", **error}, {"process": "nemesis", "f": "write-probe", "value": error}]
-    assert list(map(version_of_event, events)) == [6, 6]

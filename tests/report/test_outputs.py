@@ -166,7 +166,7 @@ def test_a_finding_of_the_simulator_is_kept_as_the_schema_says(
     finding = hunted.HuntFinding(tmp_path / "findings" / "stale-read", TrialResult(trial, False, ("stale-read",)))
     finding.folder.mkdir(parents=True)
     finding.write()
-    assert json.loads((finding.folder / "trial.json").read_text())["version"] == 2
+    assert json.loads((finding.folder / "trial.json").read_text())["version"] == 3
     assert read_trial(finding.folder / "trial.json") == trial
     folder = tmp_path / "run"
     testbed.keep(trial, folder, testbed.command(trial, finding.folder))

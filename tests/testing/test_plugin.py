@@ -318,7 +318,7 @@ def test_a_session_of_another_plugin(cluster, client):
 
 def test_nothing_of_capsize_was_loaded_but_the_plugin():
     loaded = sorted(name for name in sys.modules if name.startswith("capsize"))
-    assert loaded == ["capsize", "capsize.renamed", "capsize.testing", "capsize.testing.plugin", "capsize.version"]
+    assert loaded == ["capsize", "capsize.testing", "capsize.testing.plugin", "capsize.version"]
     assert "numpy" not in sys.modules
 """,
     )

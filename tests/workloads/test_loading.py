@@ -11,7 +11,7 @@ import pytest
 from mentions import mentions
 
 from capsize.cli import invoke
-from capsize.errors import CapsizeError
+from capsize.errors import CapsizeError, UsageError
 from capsize.workloads.framework import loading
 
 SOURCE = """
@@ -155,3 +155,12 @@ def test_a_run_of_a_built_in_workload_is_judged_by_a_checker_of_ones_own_too(
     assert "wrong" not in capsys.readouterr().out
     assert invoke(["check", str(tmp_path), "--checker", "bank:total"]) == 1
     assert "wrong-total  key 1: n1 showed (9, 10)" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize("member", ["on_answer = 3", "def on_answer(self): ..."])
+def test_a_member_of_the_wrong_kind_is_refused(member: str, tmp_path: Path) -> None:
+    (tmp_path / "mine.py").write_text(
+        f"from capsize.workloads import WORKLOADS\nclass Mine(WORKLOADS['register']):\n  {member}"
+    )
+    with pytest.raises(UsageError, match="on_answer must be a method that accepts"):
+        loading.make(f"{tmp_path}/mine.py:Mine", 1, 1)

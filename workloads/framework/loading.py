@@ -6,7 +6,6 @@ A user's class is tried out before the run starts, so that its errors show as on
 from __future__ import annotations
 
 import inspect
-import logging
 import sys
 from collections.abc import Mapping, Sequence
 from itertools import islice
@@ -15,7 +14,6 @@ from typing import Any
 from capsize.checker.budget import Budget
 from capsize.checker.checker import Checker, as_checker
 from capsize.checker.spec.definition import Spec
-from capsize.checker.survival.rules import QueryRule
 from capsize.class_loader import file_of, load_object, unknown_name
 from capsize.cluster.client import Client
 from capsize.cluster.system import System
@@ -24,7 +22,6 @@ from capsize.errors import CapsizeError, DefiniteError, UsageError, in_words, li
 from capsize.history.columns import History
 from capsize.history.operation import Invocation, Operation, Outcome, Reply, Value, freeze
 from capsize.history.verdict import Axis
-from capsize.later_members import LaterMembers, colliding, without_collisions
 from capsize.workloads import WORKLOADS, Workload
 from capsize.workloads.framework.on_map import OnMap
 from capsize.workloads.framework.spec_workload import workload_of
@@ -34,23 +31,6 @@ MAELSTROMS = {"lin-kv": "register", "txn-list-append": "txn-append", "txn-rw-reg
 """Maelstrom's name of a workload -> capsize's name."""
 TRIAL_REQUESTS = 200
 """How many requests of a user's workload are tried out."""
-LATER_MEMBERS: LaterMembers = {
-    "acquiring": lambda value: isinstance(value, frozenset),
-    "answers_refusals": lambda value: value in (True, False),
-    "explain_unsent": None,
-    "kept_keys": lambda value: False,
-    "load_requests": None,
-    "on_answer": None,
-    "probe_change": None,
-    "probe_query": None,
-    "query_rules": lambda value: isinstance(value, dict) and {*map(type, value.values())} == {QueryRule},
-    "recordable_repetition": None,
-    "recorded_change": None,
-    "skip_operations": None,
-    "skipped_operations": lambda value: False,
-    "state_queries": None,
-}
-"""The public members that `Workload` has gained since release 0.6. No value fits those that capsize sets."""
 
 
 def make(name: str, seed: int, threads: int, *, flag: str = "--workload") -> Workload:
@@ -124,7 +104,8 @@ def _problem(cls: Any) -> str:
 def _try_out(cls: type[Workload], label: str, seed: int, threads: int) -> Workload:
     """Return a workload of this class, after a trial of its requests, answers and checkers."""
     try:
-        made = _without_collisions(cls(seed, threads), label)
+        made = cls(seed, threads)
+        _check_methods(made)
         checkers = made.judges()
         first: object = next(iter(made.requests(0)), None)
         if isinstance(first, Invocation) and made.built_on_map:
@@ -139,17 +120,17 @@ def _try_out(cls: type[Workload], label: str, seed: int, threads: int) -> Worklo
     return made
 
 
-def _without_collisions(made: Workload, label: str) -> Workload:
-    names = colliding(made, Workload, LATER_MEMBERS)
-    for name in names:
-        if LATER_MEMBERS[name] is None and inspect.isfunction(
-            inspect.getattr_static(made, name)
-        ):  # perhaps it was meant as the hook
-            arguments = ", ".join(inspect.signature(getattr(Workload, name)).parameters)
-            logging.getLogger(__name__).warning(
-                "%s: capsize calls its %s only if that takes (%s)", label, name, arguments
-            )
-    return without_collisions(made, Workload, names)
+def _check_methods(made: Workload) -> None:
+    """Raise UsageError if a member has the name of a method of `Workload`, but does not take its arguments."""
+    for name, method in vars(Workload).items():
+        if inspect.isfunction(method) and not name.startswith("_"):
+            arguments = inspect.getfullargspec(method).args[1:]
+            try:
+                inspect.signature(getattr(made, name)).bind(*arguments)
+            except TypeError:
+                raise UsageError(
+                    f"{name} must be a method that accepts ({', '.join(arguments)}), or have another name"
+                ) from None
 
 
 class _Map(Client):

@@ -238,7 +238,7 @@ class Workload(ABC):
         while True:
             first = count // per_thread * LIVE_KEYS
             key = rng.choice(range(first, first + LIVE_KEYS))
-            if isinstance(self.kept_keys, KeptKeys):  # a subclass may use the name for something else
+            if self.kept_keys is not None:
                 key = self.kept_keys.replace(key, first, thread, count)
             yield rng, key, count * self.threads + thread + 1
             count += 1

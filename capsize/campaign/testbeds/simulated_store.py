@@ -36,7 +36,7 @@ def keep(
     repeat = repeat or f"capsize simulate --seed {seed}"
     store.write_text(folder / store.SCHEDULE, schedule.to_text())
     run: dict[str, Any] = {
-        "version": versions.SIMULATED_RUN,
+        "version": versions.VERSIONS[store.RUN],
         "config": {
             "system": system,
             "workload": "kv",

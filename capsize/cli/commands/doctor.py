@@ -17,7 +17,6 @@ from capsize.cli.progress import Progress
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.backends.choose import backend_for, choose_backend, ssh_options, try_node_image
 from capsize.cluster.loading.find import make
-from capsize.cluster.roles import declared_roles
 from capsize.config import RunConfig, Ssh, check_backend_options, parse_options, words_of
 from capsize.doctor.check_result import CheckResult
 from capsize.doctor.examination import NAMES, Examination, examine
@@ -94,7 +93,7 @@ def doctor(
         first = make(system, chosen)
         make_workload = _workload_factory(workload or loading.default_workload(first))
         count = nodes if nodes is not None else first.node_count or min(NODES, hosts_in(ssh) or NODES)
-        if declared_roles(first.roles) and count != first.node_count:
+        if first.roles and count != first.node_count:
             raise UsageError(f"--nodes: the roles of {system} have {first.node_count} nodes, not {count}")
         backend = backend_for(first, backend)
         try_node_image(backend, choose_backend(backend, "capsize-asks", **ssh_options(ssh))[0])

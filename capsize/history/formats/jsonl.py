@@ -20,12 +20,8 @@ from capsize.history.columns import History
 from capsize.history.extras import dump_json
 from capsize.history.formats.blocks import blocks_of_lines, in_blocks, parse_json, parse_object
 from capsize.history.operation import NEMESIS, Operation
-from capsize.history.previous import CHANGES
-from capsize.history.store import HISTORY
-from capsize.history.versions import FIRST, check_version, version_of_history
-
-VERSION, LINES_AT_ONCE = FIRST, 10_000
-"""Public names of earlier releases; capsize itself no longer uses them."""
+from capsize.history.store import HISTORY, HISTORY_HEADER
+from capsize.history.versions import check_version
 
 
 def load_history(path: str | Path, *, strict: bool = True) -> History:
@@ -201,10 +197,8 @@ def write_jsonl(history: History, path: Path) -> None:
     Operations that never returned get no completion.
     """
     faults = sorted(({**fault, "process": NEMESIS} for fault in history.faults), key=itemgetter("time_ns"))
-    answers = [{"f": f, "result": result} for f in CHANGES for result in history.answers(f)]
-    version = version_of_history([*faults, *answers])
     with path.open("wb") as file:
-        file.write(orjson.dumps({"capsize": "history", "version": version}) + b"\n")
+        file.write(HISTORY_HEADER)
         for number, event in enumerate(merge(faults, _events(history), key=itemgetter("time_ns"))):
             file.write(_as_line({**event, "index": number}) + b"\n")
 

@@ -9,7 +9,6 @@ from functools import partial
 
 from capsize.cluster.client import BoundedClient, Client, GuardedClient
 from capsize.cluster.cluster import Cluster
-from capsize.cluster.request_ids import deduplicates
 from capsize.errors import DefiniteError, StoreError
 from capsize.history.clock import MonotonicClock
 from capsize.history.operation import Invocation, Reply, thaw
@@ -93,7 +92,7 @@ class ClientPool:
             election_s=plan.system.election_s,
             group_of=self.group_of if self._cluster.groups.are_named else None,
             waiter=self._waiter,
-            may_repeat=partial(may_send_again, self._recorder) if deduplicates(plan.system) else None,
+            may_repeat=partial(may_send_again, self._recorder) if plan.system.deduplicates_requests else None,
         )
         self.loads.append(load)
         return load

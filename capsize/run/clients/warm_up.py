@@ -40,7 +40,7 @@ def _pooled_clients(plan: RunPlan, cluster: Cluster, in_use: contextlib.ExitStac
         settings += [(node, plan.scenario_timeout_s) for node in nodes] * OBJECTS_AT_ONCE
     for node, timeout_s in settings:
         client = plan.system.client(cluster.node(node), READY_PROCESS)
-        if client.reuses_program is not True:  # an older client may use the name for something else
+        if not client.reuses_program:
             BoundedClient(client, timeout_s).close()  # its constructor may have connected
             return
         client.timeout_s = timeout_s

@@ -10,7 +10,6 @@ from concurrent.futures import Future
 from capsize.cluster.client import in_background
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.node import Node
-from capsize.cluster.roles import declared_roles
 from capsize.errors import StoreError
 from capsize.history.cluster.roster import VOTERS
 from capsize.history.recorder import Recorder
@@ -40,7 +39,7 @@ class VoterWatch:
         system, everyone = self._cluster.system, sorted(node.name for node in self._cluster.nodes)
         if system.moves_votes:
             self._recorder.nemesis(VOTERS, {"moves_votes": True})
-        elif not declared_roles(system.roles) and all(answer["voters"] == everyone for answer in at_start.values()):
+        elif not system.roles and all(answer["voters"] == everyone for answer in at_start.values()):
             return
         for name, answer in at_start.items():
             self._note(name, answer["voters"])

@@ -17,6 +17,7 @@ from capsize.cluster.loading.declarations import stored_attributes
 from capsize.errors import CapsizeError, Refused, StoreError, UsageError, in_words
 from capsize.history import store
 from capsize.history.clock import wall_offset_ns
+from capsize.history.versions import VERSIONS
 from capsize.nemesis.faults import FAULTS
 from capsize.nemesis.schedule import Schedule
 from capsize.run.monitors.machine_watch import is_full
@@ -43,7 +44,7 @@ class RunRecord:
         self.nodes_folder = self.folder / "nodes"
         self.label = f"{self.folder.name}-{os.getpid()}".lower()
         self.metadata: dict[str, Any] = {
-            "version": 1,
+            "version": VERSIONS[store.RUN],
             "seed": config.seed,
             "config": plan.resolved_config.to_json(),
             "repeat": repeat or config.command(),

@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.loading.declarative import DescribedSystem, WithOwnClients
-from capsize.cluster.request_ids import NEEDS_REQUEST_IDS, deduplicates
+from capsize.cluster.request_ids import NEEDS_REQUEST_IDS
 from capsize.cluster.system import LIBFAKETIME, OPTIONAL, System, why_without
 from capsize.config import RunConfig, SchedulePattern, is_given
 from capsize.errors import BackendError, Refused, UsageError, no_such
@@ -113,7 +113,7 @@ def explain_hooks(config: RunConfig, system: System, step: Step) -> str:
     if "status" not in system.capabilities() and any(asks_for_status(each) for each in targets):
         why = why_without(system, ["status"]) or f"the adapter of {config.system} has no status()"
         return f"hits the leader, but {why}"
-    if isinstance(step.fault, Scenario) and step.fault.request_ids and not deduplicates(system):
+    if isinstance(step.fault, Scenario) and step.fault.request_ids and not system.deduplicates_requests:
         return NEEDS_REQUEST_IDS
     if not (missing := _missing_hooks(system, step)):
         return ""

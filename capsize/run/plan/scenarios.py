@@ -8,7 +8,7 @@ from dataclasses import replace
 from random import Random
 
 from capsize.cluster.backends.backend import Backend
-from capsize.cluster.request_ids import NEEDS_REQUEST_IDS, deduplicates
+from capsize.cluster.request_ids import NEEDS_REQUEST_IDS
 from capsize.cluster.system import OPTIONAL, System
 from capsize.config import FaultProfile, RunConfig
 from capsize.errors import Refused, UsageError
@@ -100,7 +100,7 @@ def explain_impossible_scenario(kind: type[Scenario], config: RunConfig, system:
     lacking = kind.hooks - system.capabilities()
     if missing := [hook for hook in OPTIONAL if hook in lacking]:
         return f"needs {', '.join(missing)}, which the adapter of {config.system} does not have"
-    if kind.request_ids and not deduplicates(system):
+    if kind.request_ids and not system.deduplicates_requests:
         return NEEDS_REQUEST_IDS
     return requirements.explain_backend(config, system, scenario_step(kind), backend, is_default=True)
 

@@ -8,7 +8,7 @@ from concurrent.futures import Future
 from functools import partial
 
 from capsize.cluster.client import in_background
-from capsize.cluster.request_ids import NEEDS_REQUEST_IDS, deduplicates
+from capsize.cluster.request_ids import NEEDS_REQUEST_IDS
 from capsize.errors import Refused
 from capsize.history.operation import Invocation, thaw
 from capsize.run.clients.lanes import Answer
@@ -100,7 +100,7 @@ class Objects:
         All sends of a command are one operation. The function takes `via`, and returns how many sends succeeded.
         """
         session = self._session
-        if not deduplicates(session.run.plan.system):
+        if not session.run.plan.system.deduplicates_requests:
             raise Refused(f"send_repeatable {NEEDS_REQUEST_IDS}")
         commands = [session.run.clients.new_repeatable(op) for op in self.commands()]
         node = self._receiver(via)

@@ -393,16 +393,6 @@ def test_a_power_loss_on_a_frozen_disk_goes_through(cluster: Cluster) -> None:
     assert node.disk.probe(wait_s=WAIT_S).outcome != "stalled"
 
 
-def test_the_methods_of_earlier_releases_still_reach_the_disk(cluster: Cluster) -> None:
-    node = cluster.nodes[1]
-    with pytest.deprecated_call():
-        node.freeze_disk()
-    with pytest.deprecated_call():
-        assert (node.disk_stalls(), node.power_off().steps[-1], node.power_on()) == (True, "unmounted", ("mounted",))
-    restart(cluster, node)
-    assert not hasattr(node, "freeze_disc")
-
-
 def test_a_full_disk_says_enospc_and_a_drained_one_takes_writes(cluster: Cluster) -> None:
     node = cluster.nodes[2]
     assert node.disk.fill() > 100 << 20

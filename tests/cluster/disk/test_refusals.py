@@ -17,7 +17,6 @@ from nemesis_lines import line
 from capsize.checker.cluster.crashed import check_crashes
 from capsize.history.columns import History
 from capsize.history.verdict import Axis
-from capsize.history.versions import version_of_event
 
 GET_FLAGS = 0x80086601
 
@@ -87,4 +86,3 @@ def test_a_crash_after_a_refused_call_is_unknown_and_names_it():
     verdict = check_crashes(History.from_events([crash]))
     assert verdict.valid == "unknown"
     assert mentions(verdict.axes[Axis.HARNESS].because[0], "n1", "ioctl 0x80086601", "--disk plain")
-    assert version_of_event(crash) == 7

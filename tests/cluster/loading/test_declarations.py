@@ -296,17 +296,20 @@ def test_the_arguments_that_force_a_node_to_go_on_alone_are_for_one_start(tmp_pa
     assert "--force" not in system.command(node).argv
 
 
-def test_an_older_adapter_may_have_other_things_by_the_names_of_new_hooks(tmp_path: Path) -> None:
-    base: Any = type(described(tmp_path))
-
-    class Older(base):
+def test_a_member_of_the_wrong_kind_is_refused(tmp_path: Path) -> None:
+    class Wrong(type(described(tmp_path))):
         learners = 2
+        roles = ("leader",)
+        deduplicates_requests = "yes"
 
         def restore(self) -> None: ...
 
         def backups(self) -> None: ...
 
-    assert (validate(Older), Older().capabilities()) == ([], frozenset())
+        def _release(self) -> None: ...
+
+    named = {problem.split()[0] for problem in validate(Wrong)}
+    assert named == {"learners", "roles", "deduplicates_requests", "restore", "backups"}
 
 
 def test_a_class_extends_a_toml_file(tmp_path: Path) -> None:

@@ -138,23 +138,6 @@ def test_every_hook_that_may_hang_is_bounded_and_each_that_returns_is_checked() 
     assert unchecked == nothing | {"set_up_cluster", "force_alone", "restore"}
 
 
-@pytest.mark.parametrize(
-    "members",
-    [
-        {"release": "1.2"},
-        {"release": property(lambda self: "1.2")},
-        {"release": lambda self: "1.2"},
-        {"__init__": lambda self: setattr(self, "release", "1.2"), "releases": lambda self: ()},
-    ],
-)
-def test_an_older_adapter_may_use_the_name_release_for_something_else(members: dict[str, Any]) -> None:
-    cls: Any = type("Older", (Fine,), members)
-    assert validate(cls) == []
-    system = guard(cls())
-    assert "release" not in system.capabilities()
-    assert (system.release() if callable(system.release) else system.release) == "1.2"
-
-
 def test_an_optional_hook_that_is_called_otherwise_is_told() -> None:
     class Odd(Fine):
         def add_member(self, node: Node) -> None: ...  # type: ignore[override]

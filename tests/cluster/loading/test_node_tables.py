@@ -12,7 +12,6 @@ from capsize.cluster.cluster import Cluster
 from capsize.cluster.loading.declarations import stored_attributes, stored_system
 from capsize.cluster.loading.toml_file import load
 from capsize.cluster.node import Command, Node, names_of
-from capsize.cluster.system import System
 from capsize.errors import AdapterError
 
 ROLES = """
@@ -154,10 +153,6 @@ def test_each_container_has_its_role_and_its_own_port(tmp_path: Path) -> None:
 def test_a_wrong_role_is_refused(tmp_path: Path, old: str, new: str, problem: str) -> None:
     with pytest.raises(AdapterError, match=problem):
         cluster_of(tmp_path, (ROLES if old in ROLES else CONTAINERS).replace(old, new))
-
-
-def test_an_older_adapter_may_keep_something_else_in_roles() -> None:
-    assert type("Older", (System,), {"roles": {"L": "leader"}}).node_count == 0
 
 
 def test_init_runs_only_on_an_empty_folder_and_must_succeed(tmp_path: Path) -> None:

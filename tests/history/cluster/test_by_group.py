@@ -9,7 +9,6 @@ from capsize.checker.cluster.polled_status import PolledState
 from capsize.history.cluster.by_group import by_group, focused, with_group_of_key
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.verdict import Anomaly
-from capsize.history.versions import version_of_history
 
 
 def voters(at_s, node="n3", **groups):
@@ -94,12 +93,6 @@ def test_a_report_shows_the_group_that_held_the_key_of_its_anomaly():
     assert shown(Anomaly("stale-read", (), (history[0],), key=1)) == ["n1"]
     assert shown(Anomaly("stale-read", (), (history[-1],), key=1)) == shown() == ["n5"]
     assert shown(Anomaly("stale-read", (), key=7)) == []
-
-
-def test_earlier_releases_refuse_a_history_with_groups():
-    assert version_of_history(LAYOUT) == version_of_history(IN_G1) == 3
-    limits = ({}, {"rejoin_s": 9}, {"without_clients": ["n1"]})
-    assert [version_of_history(line("liveness", 0, **each)) for each in limits] == [1, 3, 3]
 
 
 def test_a_group_keeps_its_last_named_voters_while_no_node_names_any():

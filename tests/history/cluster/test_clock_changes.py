@@ -3,7 +3,6 @@ from nemesis_lines import S, fault, line, skip
 
 from capsize.history.cluster.clock_changes import NEVER_NS, Skip, skips, wall_shifts
 from capsize.history.columns import History
-from capsize.history.versions import version_of_history
 
 DECLINED = [skip(1, 2, 60)[0], line(2, "skip-time", id="skip 1", phase="skip", detail={"reason": "it runs Erlang"})]
 
@@ -34,7 +33,3 @@ def test_a_skip_is_certain_only_if_it_landed(lines, expected):
 )
 def test_clocks_may_differ_until_a_clock_fault_is_known_to_be_healed(lines, expected):
     assert [shift[:2] for shift in wall_shifts(History.from_events(lines))] == expected
-
-
-def test_earlier_releases_refuse_a_history_with_a_skip():
-    assert version_of_history(skip(1, 2, 60)[:1]) == 5

@@ -109,10 +109,6 @@ class Bench:
         verdicts = [Linearizability(self.workload.model()).check(self.history, Budget())]
         return [each.name for verdict in verdicts + check_repeated_answers(self.history) for each in verdict.anomalies]
 
-    @property
-    def version(self):
-        return json.loads(self.recorder.path.read_text().partition("\n")[0])["version"]
-
 
 @pytest.fixture
 def bench(tmp_path):
@@ -137,10 +133,9 @@ def test_commands_are_numbered_without_gaps_and_queries_have_no_id(bench):
     assert json.loads(request_line(1, b.server.received[0]))["request_id"] == {"client": ids[0].client, "seq": 1}
 
 
-@pytest.mark.parametrize("declared", [False, "yes", itertools.count()])
-def test_without_the_declaration_a_client_gets_the_requests_of_earlier_releases(bench, declared):
+def test_without_the_declaration_a_client_gets_no_ids(bench):
     server = Server()
-    server.deduplicates_requests = declared
+    server.deduplicates_requests = False
     assert type(bench(server).connect("n1", 0)) is Connection
     assert dataclasses.astuple(INCR) == ("incr", 1, 5)
     assert b"request_id" not in request_line(1, INCR)
@@ -258,13 +253,13 @@ def test_an_operation_that_has_ended_makes_no_new_request(bench):
     assert b.anomalies == ["answer-changed"]
 
 
-@pytest.mark.parametrize(("forgets", "anomalies", "version"), [(False, [], 1), (True, ["answer-changed"], 8)])
-def test_another_answer_is_an_anomaly_that_earlier_releases_must_not_overlook(bench, forgets, anomalies, version):
+@pytest.mark.parametrize(("forgets", "anomalies"), [(False, []), (True, ["answer-changed"])])
+def test_another_answer_is_an_anomaly(bench, forgets, anomalies):
     b = bench(Server(forgets=forgets))
     repeatable = b.command()
     repeatable.send("n1")
     repeatable.send_again("n2")
-    assert (b.anomalies, b.version) == (anomalies, version)
+    assert b.anomalies == anomalies
 
 
 class Tickets(Spec):

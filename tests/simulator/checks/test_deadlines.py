@@ -195,7 +195,6 @@ def test_a_finding_is_shrunk_and_stored(testbed: simulated.SimulatedCore, tmp_pa
     assert [step.fault for step in shrunk.schedule.steps] == [BUSY.fault]
     assert (shrunk.options["drills"], shrunk.options["varied"]) == ([], {})
     assert shrunk.options["options"]["append_entries_max"] == 128
-    assert shrunk.as_file()["version"] == 2
 
     testbed.keep(Trial.from_json(shrunk.to_json()), tmp_path, "")
     assert json.loads((tmp_path / "run.json").read_text())["version"] == 2
