@@ -43,6 +43,10 @@ class Scenario(Fault):
     takes_quorum: ClassVar[bool] = False
     shares: ClassVar[int] = 1
     """The number of tests among which its crash points are split; see `Session.share`."""
+    plays: ClassVar[int] = 1
+    """How often a run plays it, each time with another seed: more than once if it depends on a race."""
+    workload: ClassVar[str | None] = None
+    """The only workload that has its commands, such as "large"."""
     about: ClassVar[str] = "follower"
     """The target that describes its nodes. A step can name the node that becomes this follower or leader."""
     parts: ClassVar[Combination | None] = None

@@ -1,0 +1,418 @@
+"""The rules of Raft: for each, the mutants of the reference Raft that break it, and the tests that catch them.
+
+tools/rules_page.py writes docs/reference/rules.md from this table, and tests/nemesis/test_rules.py plays its rows.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Literal
+
+Area = Literal["elections", "replication", "commitment", "persistence", "members", "snapshots", "reads", "clients"]
+
+
+@dataclass(frozen=True, slots=True)
+class Caught:
+    """A mutant that a test catches from outside: without traces, through clients, `status` and the disk."""
+
+    mutant: str
+    test: str
+    """A name of `SCENARIOS`."""
+
+
+@dataclass(frozen=True, slots=True)
+class Uncaught:
+    """A mutant that no test of a default run is known to catch from outside."""
+
+    mutant: str
+    why: str = "No test catches it yet."
+
+
+@dataclass(frozen=True, slots=True)
+class Rule:
+    """One rule. `source` is a section of the Raft paper, unless it names another text."""
+
+    id: str
+    area: Area
+    says: str
+    source: str
+    tests: tuple[str, ...]
+    """The scenarios that are written for it. Another one may catch its mutants, too."""
+    mutants: tuple[Caught | Uncaught, ...]
+
+
+def rules_of(test_name: str) -> tuple[Rule, ...]:
+    """Return the rules that a scenario is written for; none for a user's scenario.
+
+    >>> [rule.id for rule in rules_of("lost-tail:figure-8")]
+    ['commit-in-own-term']
+    """
+    return tuple(rule for rule in RULES if test_name in rule.tests)
+
+
+RULES: tuple[Rule, ...] = (
+    Rule(
+        "one-vote",
+        "elections",
+        "A node votes for at most one candidate in a term.",
+        "§5.2",
+        (),
+        (
+            Uncaught("vote.twice"),
+            Uncaught("vote.candidate_also_votes"),
+            Uncaught("vote.cleared_on_stepdown"),
+            Uncaught("vote.carried_to_new_term"),
+        ),
+    ),
+    Rule(
+        "count-real-votes",
+        "elections",
+        "A candidate counts each voter once, and only its vote in the current term.",
+        "§5.2; thesis §9.6",
+        (),
+        (
+            Uncaught("vote.accept_stale_response"),
+            Uncaught("vote.count_duplicates"),
+            Uncaught("vote.prevote_counts"),
+        ),
+    ),
+    Rule(
+        "up-to-date",
+        "elections",
+        "A voter refuses a candidate whose log is older than its own: by the last term, and then by length.",
+        "§5.4.1",
+        ("leader/stuck-disk/commands/few/plain/votes", "follower/paused/snapshot/few/plain/votes"),
+        (
+            Uncaught("vote.no_uptodate_check"),
+            Uncaught("vote.uptodate_term_only"),
+            Uncaught("vote.uptodate_vector"),
+        ),
+    ),
+    Rule(
+        "newer-term-wins",
+        "elections",
+        "A node adopts any newer term that it sees, and rejects requests of older terms.",
+        "§5.1",
+        (),
+        (
+            Uncaught("term.no_stepdown"),
+            Uncaught("term.accept_stale_ae"),
+        ),
+    ),
+    Rule(
+        "useless-leader-resigns",
+        "elections",
+        "A leader that hears no majority, or cannot write, lets another node take over.",
+        "thesis §6.2",
+        (),
+        (
+            Uncaught("stall.leader_without_majority"),
+            Uncaught("stall.leader_without_disk"),
+        ),
+    ),
+    Rule(
+        "only-leaders-append",
+        "replication",
+        "Only the elected leader of a term creates entries of that term.",
+        "§5.3",
+        (),
+        (
+            Uncaught("leader.append_after_stepdown"),
+            Uncaught("disk.same_term_rewrite"),
+        ),
+    ),
+    Rule(
+        "log-matching",
+        "replication",
+        "A follower accepts entries only if it has the leader's entry before them.",
+        "§5.3",
+        ("old-leader:cut-off", "leader/cut/commands/hundreds/plain/leads"),
+        (
+            Uncaught("log.no_prev_check"),
+            Uncaught("log.prev0_blind_append"),
+            Uncaught("snap.boundary_ae"),
+        ),
+    ),
+    Rule(
+        "truncate-conflicts",
+        "replication",
+        "A follower deletes a conflicting entry and all that follow it, durably, and no others.",
+        "§5.3",
+        ("lost-tail",),
+        (
+            Uncaught("log.never_truncate"),
+            Uncaught("log.no_tail_truncate"),
+            Uncaught("log.truncate_always"),
+        ),
+    ),
+    Rule(
+        "true-acknowledgements",
+        "replication",
+        "A leader counts only what a follower has verified and acknowledged in the current term.",
+        "§5.3, Figure 2",
+        (),
+        (
+            Uncaught("log.acks_not_reset"),
+            Uncaught("log.stale_ack"),
+            Uncaught("log.ack_own_last_index"),
+        ),
+    ),
+    Rule(
+        "majority-is-enough",
+        "replication",
+        "A majority serves clients, however far another follower lags.",
+        "§2",
+        (),
+        (Uncaught("stall.waits_for_slowest"),),
+    ),
+    Rule(
+        "majority",
+        "commitment",
+        "An election and a commit each need more than half of the voters.",
+        "§5.2, §5.3",
+        (),
+        (
+            Caught("quorum.minority", "old-leader:cut-off"),
+            Uncaught("quorum.offbyone_even"),
+            Uncaught("quorum.unsorted_match"),
+        ),
+    ),
+    Rule(
+        "commit-in-own-term",
+        "commitment",
+        "A leader commits by counting replicas only for an entry of its own term.",
+        "§5.4.2, Figure 8",
+        ("lost-tail:figure-8",),
+        (Uncaught("commit.old_term"),),
+    ),
+    Rule(
+        "commit-only-grows",
+        "commitment",
+        "The commit index of a running node never decreases.",
+        "Figure 2",
+        (),
+        (Uncaught("commit.regress"),),
+    ),
+    Rule(
+        "apply-committed",
+        "commitment",
+        "A node applies only entries that it knows to be committed.",
+        "§5.3, Figure 2",
+        ("old-leader:cut-off",),
+        (
+            Caught("apply.before_commit", "old-leader:cut-off"),
+            Caught("commit.beyond_new", "old-leader:cut-off"),
+        ),
+    ),
+    Rule(
+        "same-state",
+        "commitment",
+        "Every node gets the same state and the same answers from the same entries.",
+        "§2, §5.4.3",
+        ("no-fault", "second-term"),
+        (
+            Caught("sm.random", "no-fault"),
+            Uncaught("sm.map_order"),
+            Uncaught("sm.local_error"),
+            Uncaught("txn.two_halves"),
+            Uncaught("txn.early_reads"),
+        ),
+    ),
+    Rule(
+        "durable-vote",
+        "persistence",
+        "A node has its term and its vote on disk before it answers or asks for votes.",
+        "Figure 2; thesis §3.8",
+        (),
+        (
+            Uncaught("vote.no_persist"),
+            Uncaught("vote.no_fsync"),
+            Uncaught("vote.reply_before_persist"),
+            Uncaught("term.no_persist"),
+        ),
+    ),
+    Rule(
+        "durable-entries",
+        "persistence",
+        "An entry counts for a node only when it would survive a power loss there.",
+        "Figure 2; thesis §3.8, §10.2.1",
+        ("restart:power",),
+        (
+            Uncaught("disk.ack_before_fsync"),
+            Uncaught("disk.leader_no_fsync"),
+            Uncaught("disk.stale_last_written"),
+            Uncaught("disk.no_folder_sync"),
+            Uncaught("disk.rename_unsynced"),
+        ),
+    ),
+    Rule(
+        "failed-writes",
+        "persistence",
+        "A write or fsync that has failed never counts as done.",
+        "thesis §3.8",
+        ("failing-disk",),
+        (Uncaught("vote.write_error_ignored"),),
+    ),
+    Rule(
+        "recovery",
+        "persistence",
+        "A restarted node finds all entries that it had stored, and applies each of them once.",
+        "thesis §3.8",
+        ("restart",),
+        (
+            Uncaught("apply.leader_only"),
+            Uncaught("apply.twice_after_restart"),
+            Uncaught("recover.append_after_torn_tail"),
+            Uncaught("recover.crc_truncate_middle"),
+            Uncaught("upgrade.old_records_lose_client"),
+            Uncaught("force.drops_log"),
+            Uncaught("restore.skips_source"),
+        ),
+    ),
+    Rule(
+        "one-change",
+        "members",
+        "A leader begins a change of members only after it has committed the last one, and an entry of its term.",
+        "thesis §4.1, and its erratum",
+        (),
+        (
+            Uncaught("member.concurrent_changes"),
+            Uncaught("member.no_noop_first"),
+        ),
+    ),
+    Rule(
+        "latest-configuration",
+        "members",
+        "A node uses the latest configuration in its log, and forgets one whose entry it deletes.",
+        "thesis §4.1, §5.1",
+        ("follower/removed/election/few/plain/leads",),
+        (
+            Uncaught("member.no_rollback"),
+            Uncaught("member.snapshot_uncommitted"),
+        ),
+    ),
+    Rule(
+        "learners",
+        "members",
+        "A new node catches up before it votes, and counts for no majority until then.",
+        "thesis §4.2.1",
+        ("join",),
+        (
+            Uncaught("quorum.counts_nonvoters"),
+            Uncaught("member.no_catch_up"),
+        ),
+    ),
+    Rule(
+        "snapshot-at-its-index",
+        "snapshots",
+        "A snapshot holds the whole state at exactly its last index, and a restart loads it.",
+        "§7",
+        ("restart:snapshot",),
+        (
+            Uncaught("snap.index_mismatch"),
+            Uncaught("txn.cut_by_snapshot"),
+        ),
+    ),
+    Rule(
+        "snapshot-before-compaction",
+        "snapshots",
+        "A node discards entries only after their snapshot is on disk.",
+        "§7; thesis §5.1",
+        ("snapshot-crash", "snapshot-crash:received"),
+        (
+            Uncaught("snap.nonatomic_write"),
+            Uncaught("snap.write_error_ignored"),
+        ),
+    ),
+    Rule(
+        "snapshot-replaces-state",
+        "snapshots",
+        "An installed snapshot replaces the node's state.",
+        "§7, Figure 13",
+        ("installed-snapshot",),
+        (Uncaught("snap.no_reset_state"),),
+    ),
+    Rule(
+        "snapshot-arrives",
+        "snapshots",
+        "A follower that needs discarded entries gets a snapshot, whatever its size and however often that fails.",
+        "§7",
+        ("broken-transfer",),
+        (Uncaught("stall.no_snapshot_sent"),),
+    ),
+    Rule(
+        "read-confirms-leader",
+        "reads",
+        "A leader answers a read only if no other leader can have been elected before the read arrived.",
+        "§8; thesis §6.4",
+        ("old-leader:paused", "leader/late/commands/few/plain/answers"),
+        (
+            Caught("read.leader_local", "old-leader:paused"),
+            Caught("read.quorum_minus_one", "old-leader:paused"),
+            Caught("read.lease_no_margin", "old-leader:paused"),
+            Uncaught("read.index_reuse_round"),
+        ),
+    ),
+    Rule(
+        "read-after-own-commit",
+        "reads",
+        "A new leader answers reads only after it has committed an entry of its own term.",
+        "§8; thesis §6.4",
+        ("new-leader", "restart:slow-disk"),
+        (Caught("read.index_no_noop", "new-leader"),),
+    ),
+    Rule(
+        "read-after-apply",
+        "reads",
+        "A node answers a read only after it has applied all that was committed before the read arrived.",
+        "thesis §6.4",
+        ("lagging-follower", "leader/slow-apply/commands/few/plain/answers"),
+        (
+            Caught("read.follower_local", "lagging-follower"),
+            Uncaught("read.index_no_wait_apply"),
+        ),
+    ),
+    Rule(
+        "success-is-committed",
+        "clients",
+        "A client is told of success only after its own entry is committed.",
+        "§5.3",
+        ("old-leader:cut-off",),
+        (
+            Caught("reply.before_commit", "old-leader:cut-off"),
+            Caught("reply.index_only", "old-leader:cut-off"),
+        ),
+    ),
+    Rule(
+        "failure-is-certain",
+        "clients",
+        "A client is told of failure only if its command can never take effect.",
+        "thesis §6.3",
+        ("old-leader:deaf",),
+        (
+            Caught("reply.lost_as_fail", "old-leader:deaf"),
+            Caught("reply.timeout_as_fail", "old-leader:deaf"),
+        ),
+    ),
+    Rule(
+        "forwarding",
+        "clients",
+        "A follower that forwards commands passes each on once, and goes on with the next leader.",
+        "thesis §6.2",
+        ("forwarding-follower",),
+        (Uncaught("stall.forwarding_ends"),),
+    ),
+    Rule(
+        "exactly-once",
+        "clients",
+        "A command that is sent again with its id takes effect once, also after a snapshot.",
+        "§8; thesis §6.3",
+        ("resent-commands",),
+        (
+            Uncaught("dedup.none"),
+            Uncaught("dedup.evict_early"),
+            Uncaught("dedup.not_in_snapshot"),
+            Uncaught("snap.no_sessions"),
+        ),
+    ),
+)
