@@ -2,9 +2,9 @@
 
 Sound servers show each of these for a moment. A status is not read at one instant, a snapshot is stored before it is
 applied, and an entry may be committed before this node has written it. Some servers count only commands as applied, so
-that their applied index never reaches the others. A follower of hashicorp/raft may install a snapshot that is older
-than its own, and applies the later entries again only with the next commit. So each rule needs answers over some time,
-and what a sound server might still show is only a note.
+that their applied index never reaches the others. Some, such as etcd, do not move it when they install a snapshot. A
+follower of hashicorp/raft may install a snapshot that is older than its own, and applies the later entries again only
+with the next commit. So each rule needs answers over some time, and what a sound server might still show is only a note.
 """
 
 from __future__ import annotations
@@ -149,13 +149,12 @@ class Positions:
 
     def _is_behind(self, status: Status) -> bool:
         """Return whether the node knows of later committed entries, and some node has applied more by now."""
-        known = max(_index(status, "commit"), _index(status, "base"))
-        return _index(status, "applied") < min(self._most_applied_by(status), known)
+        return _state_index(status) < min(self._most_applied_by(status), _index(status, "commit"))
 
     def _has_unapplied_command(self, status: Status) -> bool:
         """Return whether the node has a committed entry that it has not applied, and that counts on some node."""
-        held = max(_index(status, "base"), min(_index(status, "commit"), _index(status, "last")))
-        return bisect_right(self._ever_applied, _index(status, "applied")) < bisect_right(self._ever_applied, held)
+        held = min(_index(status, "commit"), _index(status, "last"))
+        return bisect_right(self._ever_applied, _state_index(status)) < bisect_right(self._ever_applied, held)
 
     # -- after a restart ---------------------------------------------------------------------------------------------
     def _dropped_entries(self, answers: Sequence[Status]) -> Iterator[Hint]:
@@ -202,10 +201,9 @@ class Positions:
 
 
 def _stall_hint(first: Status, last: Status, *, is_note: bool) -> Hint:
-    name = "commit index" if _index(last, "commit") > _index(last, "applied") else "snapshot"
     because = (
         f"{last.node}'s applied index stayed at {_index(last, 'applied'):,} from {seconds(first.time_ns)} to "
-        f"{seconds(last.time_ns)}, behind its {name} ({max(_index(last, 'commit'), _index(last, 'base')):,}).",
+        f"{seconds(last.time_ns)}, behind its commit index ({_index(last, 'commit'):,}).",
         "Other nodes had applied more, and no fault held its process or its disk.",
     )
     return Hint("apply-stalled", last.node, because, (first, last), is_note=is_note, first_wrong=0)
@@ -218,6 +216,11 @@ def _apart(earlier: Status, later: Status, least_ns: int) -> bool:
 def _index(status: Status, name: str) -> int:
     """Return an index of a status; 0 if it has none."""
     return integer(status.line.get(f"{name}_index")) or 0
+
+
+def _state_index(status: Status) -> int:
+    """Return up to where the node's state may reach: an applied index need not count an installed snapshot."""
+    return max(_index(status, "applied"), _index(status, "base"))
 
 
 def _has_loaded(status: Status) -> bool:

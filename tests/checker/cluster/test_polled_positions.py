@@ -115,7 +115,12 @@ def holds(until_s, commit=60, **fields):
     ("parts", "expected"),
     [
         pytest.param([holds(14)], STALLED, id="it has the entries"),
-        pytest.param([holds(14, last=0, base=60)], STALLED, id="it has the snapshot"),
+        pytest.param(
+            [each_second(1, 40, applied=40, commit=60, base=60), says(41, applied=40, commit=90, base=60)],
+            NOTHING,
+            id="its applied index does not count a snapshot",
+        ),
+        pytest.param([holds(14, base=50)], STALLED, id="it has the entries after a snapshot"),
         pytest.param([each_second(1, 14, **KNOWS, last=60)], NOTE, id="it has heard of no further commit"),
         pytest.param([holds(12)], NOTE, id="within the limit"),
         pytest.param([holds(5)], NOTHING, id="briefly"),
