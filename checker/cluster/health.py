@@ -31,7 +31,7 @@ from capsize.history.cluster.script_lines import scripted_objects
 from capsize.history.cluster.timeline import SCENARIO, Line, RecordedFault, Timeline, names
 from capsize.history.columns import OK, History
 from capsize.history.json_object import JsonObject
-from capsize.history.operation import freeze
+from capsize.history.operation import Operation, freeze
 from capsize.history.unknown_replies import may_be_answer
 from capsize.history.verdict import Axis, Finding, Verdict
 from capsize.text.joining import joined
@@ -287,9 +287,10 @@ def final_reads(history: History, nodes: Sequence[str]) -> FinalReads:
     answered: dict[str, set[Any]] = defaultdict(set)
     refused: dict[str, set[Any]] = defaultdict(set)
     served: dict[str, int] = {}
-    everything = set(map(typed, _before_survival(history).keys())) - set(
-        map(typed, scripted_objects(Timeline.of(history)))
-    )
+    reads = [] if began is None else _marked_final(history, began)
+    earlier = history if began is None else history.take(np.flatnonzero(history.columns.call_ns < began))
+    everything = set(map(typed, (*earlier.keys(), *(op.key for op in reads))))
+    everything -= set(map(typed, scripted_objects(Timeline.of(history))))
     if began is not None:
         unreadable = JsonObject(Timeline.of(history).phases["final"].value).array("without_query")
         everything -= {typed(freeze(key)) for key in unreadable}
@@ -298,38 +299,35 @@ def final_reads(history: History, nodes: Sequence[str]) -> FinalReads:
     asked: set[tuple[str, Any]] = set()
     broke: set[str] = set()
     last_ns, unknown_reply = 0, None
-    if began is not None:
-        for row in np.flatnonzero(history.columns.call_ns >= began):
-            op = history.operation(int(row))
-            if op.node is None or not op.meta.get("final"):
-                continue
-            asked.add((op.node, op.key))
-            last_ns = max(last_ns, op.return_ns or op.call_ns)
-            broke.add(str(op.error) if op.meta.get("broke") else "")
-            unknown_reply = op.error if may_be_answer(op.error) else unknown_reply
-            keys = everything if op.key is None else {typed(op.key)}  # without a key it read everything
-            if op.outcome == "ok" and op.return_ns is not None:
-                answered[op.node] |= keys
-                served.setdefault(op.node, op.return_ns)
-            elif op.meta.get("refused"):
-                refused[op.node] |= keys
+    for op in reads:
+        node = str(op.node)
+        asked.add((node, op.key))
+        last_ns = max(last_ns, op.return_ns or op.call_ns)
+        broke.add(str(op.error) if op.meta.get("broke") else "")
+        unknown_reply = op.error if may_be_answer(op.error) else unknown_reply
+        keys = everything if op.key is None else {typed(op.key)}  # without a key it read everything
+        if op.outcome == "ok" and op.return_ns is not None:
+            answered[node] |= keys
+            served.setdefault(node, op.return_ns)
+        elif op.meta.get("refused"):
+            refused[node] |= keys
     where = list(nodes) or sorted({node for node, _ in asked})
     anywhere = set[Any]().union(*answered.values())
     if began is not None and Timeline.of(history).phases["final"].value.get("one_refusal") is True:
         refused.update(dict.fromkeys(refused, everything))  # the node was not asked for the other keys
     excused = {node: (refused[node] & anywhere) - answered[node] for node in where}
-    missing = {node: len(everything) - len(answered[node]) - len(excused[node]) for node in where}
-    counts = sum(len(answered[node]) for node in where), sum(map(len, excused.values())), len(asked)
+    missing = {node: len(everything - answered[node] - excused[node]) for node in where}
+    counts = sum(len(answered[node] & everything) for node in where), sum(map(len, excused.values())), len(asked)
     error = "" if "" in broke else "; ".join(broke)
     return FinalReads(
         len(everything), len(everything) * len(where), *counts, error, missing, served.values(), last_ns, unknown_reply
     )
 
 
-def _before_survival(history: History) -> History:
-    """Return the history without the check of the state, which may use new keys after the final reads."""
-    began_ns = Timeline.of(history).began_ns("survival")
-    return history if began_ns is None else history.take(np.flatnonzero(history.columns.call_ns < began_ns))
+def _marked_final(history: History, began_ns: int) -> list[Operation]:
+    """Return the final reads. Later steps send other requests, also for new keys."""
+    later = history.take(np.flatnonzero(history.columns.call_ns >= began_ns))
+    return [op for op in later if op.node is not None and op.meta.get("final")]
 
 
 def _counts(faults: Sequence[RecordedFault]) -> dict[str, int]:

@@ -202,6 +202,17 @@ def test_an_object_that_no_query_fits_needs_no_final_read() -> None:
     assert judged(load, LANDED, named, DONE).axes[Axis.COVERAGE].valid is True
 
 
+def test_a_final_read_of_a_scenarios_object_neither_is_owed_nor_makes_up_for_another() -> None:
+    scripted = [nemesis("scripts", 2.4, {"first_key": 9, "names": ["objects"]}), *op(1, "write", 2.5, "ok", key=9)]
+    extra = op(2, "read", 6.2, "ok", key=9, node="n2", final=True)
+    assert judged(LOAD, scripted, LANDED, FINAL, extra, DONE).valid is True
+    assert "1 of 1 keys were not read on n2" in coverage(LOAD, scripted, LANDED, FINAL[:-2], extra, DONE)
+
+
+def test_a_key_that_is_first_used_after_the_final_reads_needs_none() -> None:
+    assert judged(LOAD, LANDED, FINAL, op(1, "write", 6.5, "ok", key=2, value=5), DONE).valid is True
+
+
 def test_an_interrupted_run_says_so() -> None:
     assert "interrupted (SIGINT)" in coverage(LOAD, LANDED, [phase("interrupted", 5, by="SIGINT")], DONE)
 
