@@ -4,7 +4,7 @@ Sound servers show each of these for a moment. A status is not read at one insta
 applied, and an entry may be committed before this node has written it. Some servers count only commands as applied, so
 that their applied index never reaches the others. Some, such as etcd, do not move it when they install a snapshot. A
 follower of hashicorp/raft may install a snapshot that is older than its own, and applies the later entries again only
-with the next commit. So each rule needs answers over some time, and what a sound server might still show is only a note.
+with the next commit. So each rule needs answers over some time, and what a sound server might still show is a note.
 """
 
 from __future__ import annotations
@@ -184,9 +184,9 @@ class Positions:
             yield from self._drop(written, shorter)
 
     def _drop(self, written: Status, shorter: Sequence[Status]) -> Iterator[Hint]:
-        """Yield an anomaly only if the node took part with its shorter log, and no fault can have taken any data."""
+        """Yield an anomaly only if the node took part with its shorter log, and no fault can have taken data unseen."""
         active = [each for each in shorter if each.role in ("candidate", "leader") or each.line.get("leader")]
-        harmful = [fault for fault in self._faults_on(written, shorter[-1]) if _takes_data(fault)] if shorter else []
+        harmful = [fault for fault in self._faults_on(written, shorter[-1]) if _harms_data(fault)] if shorter else []
         if not active and not harmful:  # it may have been loading its log
             return
         first, last = (active or shorter)[0], (active or shorter)[-1]
@@ -196,7 +196,7 @@ class Positions:
             f"It had reported these entries at {seconds(written.time_ns)}, and had then had time to write them. "
             "Without them, it may vote for a candidate that lacks them, too (Raft paper §5.4.1).",
         )
-        is_note = bool(harmful) or len(active) < CONFIRMED
+        is_note = any(map(_takes_data_unseen, harmful)) or len(active) < CONFIRMED
         yield Hint("committed-entries-dropped", first.node, because, (written, first, last), is_note=is_note)
 
 
@@ -240,6 +240,11 @@ def _committed(status: Status) -> int:
     return min(_index(status, "last"), max(_index(status, "commit"), _index(status, "applied")))
 
 
-def _takes_data(fault: ActiveFault) -> bool:
+def _takes_data_unseen(fault: ActiveFault) -> bool:
+    """Return whether a node may lose data without a way to notice. A checksum shows the `damage` to a file."""
+    return _harms_data(fault) and fault.facts.damage is None
+
+
+def _harms_data(fault: ActiveFault) -> bool:
     facts = fault.facts
     return facts.may("damages") or facts.loses_unsynced or facts.fails_writes or facts.layer == "files"

@@ -6,7 +6,8 @@ torn-tail   Appends garbage to a log, as an interrupted write can on a file syst
             synced data is intact, so any node may be hit. It must start, and must not lose anything.
 bit-flip    Flips one bit in the first half of the file's contents. A checksum tells this from an interrupted write. The
             node must refuse to start, or repair the data from its peers; if it cut the log there, it would forget
-            entries that it has acknowledged. Only one minority, the same during the whole run, is hit.
+            entries that it has acknowledged. It runs isolated until the heal, or the leader would fill its log again
+            before a poll could see that. Only one minority, the same during the whole run, is hit.
 truncate    Cuts bytes off the end of the file: synced entries are gone, and no checksum can detect it. In any Raft,
             such a node must not vote or acknowledge (Alagappan et al., FAST 2018). So it runs isolated from its peers,
             and its connections are broken before it returns: they never hear it. Clients still reach it, and it must
@@ -187,29 +188,9 @@ class TornTail(DamageFile):
 
 
 @dataclass(frozen=True)
-class FlipBit(DamageFile):
-    """Kill a node, flip one bit in a file, restart it; always the same minority.
+class DamageInIsolation(DamageFile):
+    """Base of the faults whose nodes are cut off from their peers until the heal."""
 
-    The bit belongs to synced data, and the node must notice the damage.
-    """
-
-    word = "bit-flip"
-    hits = ("one", "minority")
-    phase = 0.56
-    how = "flip"
-
-
-@dataclass(frozen=True)
-class Truncate(DamageFile):
-    """Kill a node, cut the end off a file, restart it isolated; always the same minority.
-
-    The heal puts the data back.
-    """
-
-    word = "truncate"
-    hits = ("one", "minority")
-    phase = 0.8
-    how = "cut"
     needs = frozenset({"processes", "network"})
 
     @property
@@ -227,3 +208,29 @@ class Truncate(DamageFile):
 
     def heal(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
         return super().heal(number, plan, active) or active.links.heal(number)
+
+
+@dataclass(frozen=True)
+class FlipBit(DamageInIsolation):
+    """Kill a node, flip one bit in a file, restart it isolated; always the same minority.
+
+    The bit belongs to synced data, and the node must notice the damage.
+    """
+
+    word = "bit-flip"
+    hits = ("one", "minority")
+    phase = 0.56
+    how = "flip"
+
+
+@dataclass(frozen=True)
+class Truncate(DamageInIsolation):
+    """Kill a node, cut the end off a file, restart it isolated; always the same minority.
+
+    The heal puts the data back.
+    """
+
+    word = "truncate"
+    hits = ("one", "minority")
+    phase = 0.8
+    how = "cut"
