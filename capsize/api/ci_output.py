@@ -6,12 +6,13 @@ If a file cannot be written, the listener gets a warning; the verdict and the ex
 from __future__ import annotations
 
 import os
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from capsize.credentials import masked
+from capsize.errors import CapsizeError
+from capsize.history.output_files import Output, append
 from capsize.text.progress_lines import warning
 
 if TYPE_CHECKING:
@@ -26,6 +27,13 @@ STEP_SUMMARY = "GITHUB_STEP_SUMMARY"
 def wanted(junit: Path | None, summary: Path | None) -> bool:
     """Return whether `deliver` would write a file."""
     return junit is not None or summary is not None or bool(os.environ.get(STEP_SUMMARY))
+
+
+def refuse_foreign(junit: Path | None, summary: Path | None) -> None:
+    """Raise UsageError if `deliver` would have to replace a file that capsize did not write."""
+    Output.JUNIT.refuse_foreign(junit, "--junit")
+    if summary is not None and not _is_step_summary(summary):
+        Output.SUMMARY.refuse_foreign(summary, "--summary")
 
 
 def deliver(
@@ -43,15 +51,15 @@ def deliver(
     if junit is not None:
         from capsize.report.junit import junit_xml
 
-        _write(listener, junit, junit_xml(results, name=title), "--junit")
+        _write(listener, Output.JUNIT.write, junit, junit_xml(results, name=title), "--junit")
     if summary is not None or step:
         from capsize.report.github_summary import markdown
 
         text = markdown(results, title=title, repeat=repeat, note=note)
         if summary is not None:
-            _write(listener, summary, text, "--summary")
-        if step and (summary is None or Path(step) != summary):
-            _write(listener, Path(step), text, STEP_SUMMARY, append=True)
+            _write(listener, append if _is_step_summary(summary) else Output.SUMMARY.write, summary, text, "--summary")
+        if step and (summary is None or not _is_step_summary(summary)):
+            _write(listener, append, Path(step), text, STEP_SUMMARY)
 
 
 def of_run(
@@ -108,11 +116,13 @@ def _of_scenarios(finished: Finished, suite: str, ignore: Sequence[str]) -> list
     return results
 
 
-def _write(listener: Listener, path: Path, text: str, flag: str, *, append: bool = False) -> None:
+def _is_step_summary(path: Path) -> bool:
+    """Return whether `path` is the summary of a GitHub step, to which other commands add, too."""
+    return os.path.realpath(path) == os.path.realpath(os.environ.get(STEP_SUMMARY, ""))
+
+
+def _write(listener: Listener, write: Callable[[Path, str, str], None], path: Path, text: str, flag: str) -> None:
     try:
-        path.parent.mkdir(parents=True, exist_ok=True)
-        with path.open("a" if append else "w", encoding="utf-8", errors="backslashreplace") as file:
-            file.write(masked(text))
-    except OSError as error:
-        why = error.strerror or type(error).__name__
-        listener.log(warning(f"{flag}: {path} was not written: {why}"))
+        write(path, text, flag)
+    except CapsizeError as error:
+        listener.log(warning(str(error)))

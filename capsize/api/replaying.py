@@ -96,6 +96,7 @@ def replay(
     path, root, junit, listener = Path(path), Path(store), optional_path(junit), listener or Listener()
     system = None if system is None else name_of(system, keyword="system")
     changes = parse_options(pair_list(opt))
+    ci_output.refuse_foreign(junit, None)
 
     def repeat(finding: Finding) -> Replay:
         return replay_finding(

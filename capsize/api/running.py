@@ -65,6 +65,7 @@ def run_once(
     from capsize.campaign.matrix import LIBRARY_MODULE
     from capsize.run.runner import run as execute
 
+    ci_output.refuse_foreign(junit, summary)
     began_s = time.monotonic()
 
     def deliver(finished: Finished) -> None:

@@ -11,6 +11,7 @@ from __future__ import annotations
 import codecs
 import json
 import os
+import re
 from collections.abc import Generator, Mapping
 from contextlib import contextmanager, suppress
 from pathlib import Path
@@ -46,6 +47,7 @@ INDEX = "index.html"
 """The page of the newest campaign, at the top of the store."""
 CAMPAIGNS = "campaigns"
 """The folder of the campaigns' files; it contains no runs."""
+_RUN_NAME = re.compile(r"\d{8}T\d{6}Z-s\d")
 
 
 @contextmanager
@@ -115,8 +117,8 @@ def link_latest(folder: Path) -> None:
         (folder.parent.parent / LATEST, f"{folder.parent.name}/{folder.name}"),
     ):
         with store_errors(link, "write the link"):
-            if link.exists() and not link.is_symlink():
-                continue  # a user's folder called latest
+            if link.exists() and not (link.is_symlink() and _RUN_NAME.search(str(link.readlink()))):
+                continue  # the user's own file, folder or link
             new = link.with_name(f".latest-{os.getpid()}")
             new.unlink(missing_ok=True)
             new.symlink_to(target)

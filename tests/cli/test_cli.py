@@ -65,7 +65,7 @@ from capsize.text.progress_lines import backend_line, left_out_line, warning
         ("replay nowhere --accept 5/3 --shrink", 254, "--accept: 5/3 is impossible"),
         ("replay nowhere --accept 2/3", 254, "--accept: works only with --shrink"),
         ("run --system nowhere.toml", 254, "--system: nowhere.toml: there is no such file"),
-        ("trace --scenario first_election --html /no/x.html --index 1", 255, "/no/x.html: cannot write the diagram"),
+        ("trace --scenario first_election --html /dev/null/x.html --index 1", 255, "x.html: cannot write the file"),
         ("replay nowhere", 254, "nowhere: there is no such run"),
         ("trace nowhere", 254, "nowhere: there is no such run"),
         ("trace /", 254, "/: this is no run, it has no run.json"),

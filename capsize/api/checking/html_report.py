@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from capsize.analysis.analyze import write_verdict
 from capsize.errors import StoreError
+from capsize.history.output_files import Output
 from capsize.history.store import REPORT, RUN, SCHEDULE, VERDICT, read_json, store_errors
 from capsize.history.verdict import validity_name
 from capsize.report.html import page as html
@@ -31,7 +32,7 @@ def page_path(target: Path, result: PathResult, *, alone: bool) -> Path:
 
 
 def write_page(result: PathResult, path: Path) -> None:
-    """Write the report to `path`. Raises StoreError if that fails."""
+    """Write the report to `path`. Raises CapsizeError if that fails."""
     assert result.verdict is not None
     folder = (result.run or result.path).resolve()
     made: dict[str, object] = {VERDICT: result.verdict.to_json()}
@@ -46,10 +47,7 @@ def write_page(result: PathResult, path: Path) -> None:
     def files(name: str) -> bytes:
         return json.dumps(made[name], default=str).encode() if name in made else (folder / name).read_bytes()
 
-    page = html.render(folder, files, result.history)
-    with store_errors(path, "write the report"):
-        path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_text(page, encoding="utf-8", errors="backslashreplace")
+    Output.PAGE.write(path, html.render(folder, files, result.history), "--report")
 
 
 def write_run(result: PathResult) -> Path:

@@ -25,6 +25,7 @@ from capsize.class_loader import name_of, same_class
 from capsize.class_loader.scope import isolated
 from capsize.errors import CapsizeError, HistoryError, UsageError, in_words
 from capsize.history.formats.joined import files_of
+from capsize.history.output_files import Output
 from capsize.history.store import HISTORY, RUN, read_json
 
 if TYPE_CHECKING:
@@ -118,6 +119,8 @@ def check(
     observer = listener if isinstance(listener, CheckListener) else CheckListener()
     fields, words, time_limit = pair_list(field), pair_list(word), str(time_limit)
     report, junit, summary = optional_path(report), optional_path(junit), optional_path(summary)
+    ci_output.refuse_foreign(junit, summary)
+    Output.PAGE.refuse_foreign(report, "--report")
     limit, limit_s = parse_budget(budget), _parse_time_limit(time_limit)
     _refuse_unknown_names(model, level, checker)
     chosen = _chosen(fields, words, read)

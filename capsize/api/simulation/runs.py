@@ -39,6 +39,7 @@ from capsize.class_loader import name_of
 from capsize.class_loader.scope import isolated
 from capsize.diagnosis.catalog import anomaly_name
 from capsize.errors import CapsizeError, UsageError
+from capsize.history.output_files import Output
 from capsize.history.store import link_latest, make_store, new_folder, read_json, store_errors
 from capsize.run.interrupts import EndedEarly, Interrupted, interruptible
 from capsize.simulator.coverage.summary import Coverage
@@ -120,6 +121,8 @@ def simulate(
         scripts=scripts,
     )
     report, store, junit, summary = map(optional_path, (report, store, junit, summary))
+    ci_output.refuse_foreign(junit, summary)
+    Output.PAGE.refuse_foreign(report, "--report")
     _check_coverage(coverage, core, workers)
     with called_by(listener), measuring(core, coverage) as counters, ExitStack() as drivers:
         testbed, trials = _start(request, drivers, listener, twice=twice)
@@ -175,8 +178,7 @@ def _start(
 def _prepare_files(trials: Sequence[Trial], save_schedule: Path | None, store: Path | None) -> None:
     """Write the last schedule and make the store. A wrong path must not cost the results of all runs."""
     if save_schedule is not None:
-        with store_errors(save_schedule, "write the schedule"):
-            save_schedule.write_text(trials[-1].schedule.to_text(), encoding="utf-8")
+        Output.SCHEDULE.write(save_schedule, trials[-1].schedule.to_text(), "--save-schedule")
     if store is not None:
         make_store(store)
         with store_errors(store, "make the folder"):

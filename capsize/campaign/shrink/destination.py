@@ -1,4 +1,4 @@
-"""The file to which `capsize shrink` writes. It never loses a better finding, or that of another bug."""
+"""The file to which `capsize shrink` writes. It replaces only a worse finding of the same failure."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from pathlib import Path
 from capsize.campaign.finding.file import Finding
 from capsize.campaign.finding.sources import read_finding
 from capsize.errors import CapsizeError, UsageError
+from capsize.history.output_files import Output
 from capsize.run.origin.program_files import is_finding
 
 MAX_FILES = 1000
@@ -33,6 +34,7 @@ class Destination:
             except CapsizeError:
                 if is_finding(path):  # damaged, or of a later release
                     continue
+                Output.FINDING.refuse_foreign(path, "--out")
                 return cls(path)
             if earlier.has_same_origin(finding):
                 return cls(path, earlier)

@@ -10,7 +10,6 @@ import atexit
 import json
 import os
 import shlex
-import shutil
 import threading
 import time
 from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping, Sequence
@@ -42,6 +41,7 @@ from capsize.errors import AdapterError, no_such
 from capsize.gc_pause import uncollected
 from capsize.history import store
 from capsize.history.json_object import JsonObject
+from capsize.history.output_files import Output
 from capsize.history.verdict import Anomaly, Axis, Verdict
 from capsize.run.interrupts import EndedEarly, innermost
 from capsize.seed import stream
@@ -320,8 +320,7 @@ class SimulatedCore(Testbed):
         with TemporaryDirectory() as temporary:
             folder = Path(temporary) / f"seed-{trial.seed}"
             self.keep(trial, folder, repeat)
-            with store.store_errors(path, "write the report"):
-                shutil.copyfile(folder / store.REPORT, path)
+            Output.PAGE.write(path, (folder / store.REPORT).read_text(encoding="utf-8"), "--report")
             return Diagnosed.read(folder)
 
     def _write_run(self, trial: Trial, folder: Path, repeat: str) -> None:

@@ -83,6 +83,7 @@ def campaign(
 
     --opt key=value goes to every system, --opt SYSTEM.key=value to one of them; the same holds for --then.
     """
+    ci_output.refuse_foreign(junit, summary)
     base = replace(run_config(**options.only_given(settings)), ignores_anomalies=bool(ignore))
     configs = matrix(
         base,

@@ -10,7 +10,8 @@ import click
 
 from capsize.cli import options
 from capsize.errors import StoreError, UsageError
-from capsize.history.store import run_folder, store_errors
+from capsize.history.output_files import Output
+from capsize.history.store import run_folder
 from capsize.report.entry.output import as_html, as_text
 from capsize.report.entry.output import as_json as as_object
 from capsize.report.entry.trace import commands, trace_entry
@@ -51,8 +52,7 @@ def trace(
             f"--index: no leader appended an entry at index {index}{f' in term {term}' if term else ''}{near}"
         )
     if html is not None:
-        with store_errors(html, "write the diagram"):
-            html.write_text(as_html(traced), encoding="utf-8")
+        Output.PAGE.write(html, as_html(traced), "--html")
     print(json.dumps(as_object(traced) | {"command": "trace"}) if as_json else as_text(traced, clocks))
     return 0
 

@@ -81,11 +81,12 @@ def init_system(folder: Path, client: ClientFiles, name: str | None, *, spec: bo
     template = "known.toml" if known else "containers.toml" if isinstance(server, MadeContainers) else "system.toml"
     _write(system, filled(template, words, spec=spec), may_replace=is_free or is_generated(server))
     if not known:
+        earlier_client = read_text(folder / client.command[-1])
         for file, text in client.texts.items():
             _write(folder / file, text)
         for file, data in client.generated.items():
-            (folder / file).write_bytes(data)
-            print(f"wrote  {folder / file}")
+            is_ours = file in earlier_client or (folder / "test_capsize.py").exists()  # an earlier `init` made it
+            _write(folder / file, data, may_replace=is_ours)
     others = {
         folder / "test_capsize.py": "test_capsize.py",
         folder / ".gitignore": "gitignore.txt",
@@ -121,12 +122,12 @@ def _notes(project: Project, server: Server | None) -> Iterator[str]:
         yield from filter(None, [server.note])
 
 
-def _write(target: Path, text: str, *, may_replace: bool = False) -> None:
-    if target.exists() and (not may_replace or read_text(target) == text):
+def _write(target: Path, content: str | bytes, *, may_replace: bool = False) -> None:
+    if target.exists() and (not may_replace or read_text(target) == content):
         print(f"kept   {target}, which already exists")
         return
     target.parent.mkdir(parents=True, exist_ok=True)
-    target.write_text(text, encoding="utf-8")
+    target.write_bytes(content.encode() if isinstance(content, str) else content)
     print(f"wrote  {target}")
 
 

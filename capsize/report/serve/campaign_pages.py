@@ -7,14 +7,12 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
+from capsize.history.output_files import Output
 from capsize.history.store import CAMPAIGNS, INDEX, REPORT, write_text
 from capsize.report.html.sources import compact
-from capsize.report.serve.confined import Absent, Confined
+from capsize.report.serve.confined import Confined
 from capsize.report.serve.pages import STATIC, html
 from capsize.report.serve.run_list import Catalogue, RunRow
-
-GENERATOR = b'<meta name="generator" content="capsize">'
-"""Tells capsize's index.html from a user's file of that name, which is never replaced."""
 
 
 class CampaignPages:
@@ -31,18 +29,13 @@ class CampaignPages:
             return None
         own = self._root / CAMPAIGNS / f"{self._name}.html"
         write_text(own, _page(campaign, store_url="../"))
-        if not self._may_write_index():
+        index = self._root / INDEX
+        if index.is_symlink() or index.is_dir() or not Output.PAGE.may_replace(index):
             return own
         files = reversed(self._catalogue.store.names(CAMPAIGNS, folders=False))
         others = [name for name in files if name.endswith(".html") and name != own.name]
-        write_text(self._root / INDEX, _page(campaign, store_url="", others=others))
-        return self._root / INDEX
-
-    def _may_write_index(self) -> bool:
-        try:
-            return GENERATOR in self._catalogue.store.read(INDEX, most=1024)
-        except Absent:  # also a link or a folder
-            return not (self._root / INDEX).is_symlink() and not (self._root / INDEX).exists()
+        write_text(index, _page(campaign, store_url="", others=others))
+        return index
 
 
 def _page(campaign: dict[str, Any], *, store_url: str, others: Sequence[str] = ()) -> str:

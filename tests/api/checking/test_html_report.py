@@ -74,7 +74,7 @@ def test_a_page_that_cannot_be_written_is_one_line_and_the_verdict_stands(
     assert check(tmp_path / "good.edn", "--report", tmp_path / "file" / "page.html") == 0
     told = capsys.readouterr()
     assert told.out.startswith("VALID")
-    assert "cannot write the report" in told.err
+    assert "cannot write the file of --report" in told.err
 
 
 def test_a_run_is_written_only_when_that_was_asked_for(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
