@@ -388,7 +388,7 @@ def test_a_node_that_refuses_its_damaged_file_gets_it_back_and_one_that_runs_kee
     lines = played((0.0, 0.2, FlipBit(("n2",))), world=world)
     assert line(lines, "probe")["detail"]["n2"]["node"] == "refused to start"
     assert [order for order in world.orders if order.endswith("n2")] == [
-        "kill n2", "damage-flip n2", "start n2", "repair n2", "start n2",
+        "drop n2", "kill n2", "damage-flip n2", "start n2", "repair n2", "start n2", "drop n2",
     ]  # fmt: skip
     world = World(3)
     world.refuses_damage.clear()

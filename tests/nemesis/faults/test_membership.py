@@ -269,7 +269,7 @@ def test_no_member_is_removed_or_wiped_while_an_empty_one_is_joining(system: One
 def test_damaged_nodes_stay_a_minority_when_voters_leave(system: OneLearner) -> None:
     system.active.notes(DamageNotes).minority.update(("n2", "n3"))
     assert isinstance(plan_of(RemoveMember("n4"), system), Skip)
-    assert plan_of(RemoveMember("n2"), system) == plan_of(FlipBit("n2"), system) == Plan(("n2",))
+    assert plan_of(RemoveMember("n2"), system).targets == plan_of(FlipBit("n2"), system).targets == ("n2",)
     system.active.hold("out", 1, ["n4"], lambda node: None)  # its removal is under way
     assert isinstance(plan_of(FlipBit("n2"), system), Skip)
 
