@@ -24,27 +24,16 @@ def finding_name(anomaly: Anomaly) -> str:
         return f"violation-{anomaly.details['rule']}"
     signature = anomaly.details.get("signature")
     if signature:
-        return _name_with(anomaly, str(signature))
+        words = re.findall(r"[A-Za-z]{3,}", str(signature))[:5]
+        return f"{anomaly.name}-{'-'.join(words).lower()}"[:MAX_NAME].rstrip("-")
     return str(anomaly.details.get("invariant", anomaly.name))
-
-
-def former_names(anomaly: Anomaly) -> list[str]:
-    """Return the less exact names that earlier releases gave the anomaly. Stored findings and `--ignore` have them."""
-    names = [_name_with(anomaly, signature) for signature in anomaly.details.get("former_signatures", ())]
-    return [*names, "crashed"] if anomaly.details.get("ended_process") else names
-
-
-def _name_with(anomaly: Anomaly, signature: str) -> str:
-    words = re.findall(r"[A-Za-z]{3,}", signature)[:5]
-    return f"{anomaly.name}-{'-'.join(words).lower()}"[:MAX_NAME].rstrip("-")
 
 
 def names_of(*anomalies: Anomaly) -> tuple[str, ...]:
     """Return all names for these anomalies: their own, those of their findings, and those of the known bugs."""
     known_bugs = (anomaly.known_bug.name for anomaly in anomalies if anomaly.known_bug is not None)
     own = (anomaly.name for anomaly in anomalies)
-    former = (name for anomaly in anomalies for name in former_names(anomaly))
-    return tuple(dict.fromkeys([*known_bugs, *map(finding_name, anomalies), *own, *former]))
+    return tuple(dict.fromkeys([*known_bugs, *map(finding_name, anomalies), *own]))
 
 
 def first_ignored(ignore: Iterable[str], names: Iterable[str]) -> str | None:

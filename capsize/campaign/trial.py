@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Literal
@@ -195,8 +195,6 @@ class TrialResult:
     """The checks that judged a simulated run, and the obstacle of each that could not; not written."""
     is_undecided: bool = False
     """Whether a check of safety or liveness left a simulated run unknown; not written."""
-    renamed: Mapping[str, Sequence[str]] = field(default_factory=dict[str, Sequence[str]])
-    """For some of its `names`, those that findings of earlier releases have for the same anomaly."""
     has_open_stall: bool = False
     """Whether a real run is unknown because of a stall that it could not prove; not written."""
 
@@ -219,10 +217,6 @@ class TrialResult:
     def because(self) -> tuple[str, ...]:
         """The reasons as sentences; those about one key name it."""
         return tuple(reason.text if reason.key is None else reason.headline for reason in self.reasons)
-
-    def names_for(self, finding: str) -> tuple[str, ...]:
-        """Return those of its `names` that the name of a finding stands for."""
-        return tuple(name for name in self.names if finding in (name, *self.renamed.get(name, ())))
 
     def first_of(self, names: Iterable[str]) -> str | None:
         """Return the first of these names of anomalies or known bugs, or ids of invariants, that the run showed."""
@@ -254,7 +248,6 @@ class TrialResult:
             "evidence": self.evidence,
             "missing": self.missing,
             **({"drawn": self.batch} if self.batch else {}),
-            **({"renamed": dict(self.renamed)} if self.renamed else {}),
         }
 
     @classmethod
@@ -269,5 +262,4 @@ class TrialResult:
             data["evidence"],
             data.get("missing", ""),
             data.get("drawn"),
-            renamed=data.get("renamed", {}),
         )

@@ -49,7 +49,7 @@ def replay_test(
             raise pytest.fail.Exception(f"capsize: {error}", pytrace=False) from None
         if replay.ended_by not in (None, TIME_LIMIT):
             raise KeyboardInterrupt
-        if replay.valid is not True:
+        if not replay.passes:
             pytest.fail(replay_as_text(replay, root, file), pytrace=False)
 
     return test

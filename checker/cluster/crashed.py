@@ -229,8 +229,6 @@ def _anomaly(words: str, crashes: Sequence[Line], faults: Sequence[ActiveFault],
         "nodes": crashed,
         "last_lines": _last_lines(crashes[0]),
     }
-    if former := {signature(_message(line)) for line in crashes} - {words}:
-        details["former_signatures"] = sorted(former)
     if cut_files:
         details["cut_files"] = cut_files
     if restarted and crash.get("repeats"):

@@ -66,7 +66,7 @@ def check_self_reports(reports: Iterable[LoggedReport], uncaught: Iterable[Uncau
     notes = [f"{joined(sorted(set(nodes)))} {text}" for text, nodes in noted.items()][:MAX_NOTES]
     notes += _describe_survived([each for each in uncaught if _has_survived(each, timeline, roster, history)])
     figures = {"notes": [visible(note, MAX_NOTE) for note in notes]} if notes else {}
-    anomalies = tuple(_anomaly(name, signature, logged, timeline) for (name, signature), logged in alike.items())
+    anomalies = tuple(_anomaly(name, signature, logged) for (name, signature), logged in alike.items())
     return Verdict(NAME, safety_verdict(NAME, anomalies).axes if anomalies else {}, anomalies, figures)
 
 
@@ -107,25 +107,11 @@ def _signature(report: Report) -> str:
     return " ".join(sorted(names)) or f"{file} lambda"
 
 
-def _former_signature(report: Report) -> str:
-    """Return the signature of release 0.8, in which all lambdas were alike."""
-    if report.tool == UNDEFINED:
-        return _signature(report)
-    return " ".join(sorted({stack.own_frames[0].name or report.error for stack in _accesses(report)}))
-
-
 def _accesses(report: Report) -> Sequence[Stack]:
     return report.stacks[:2] if _anomaly_name(report) == DATA_RACE else report.stacks[:1]
 
 
-def _has_ended_process(logged: LoggedReport, timeline: Timeline) -> bool:
-    """Return whether the node crashed with this report. Runs before 0.8 recorded another line of a memory error."""
-    crashes = [line.value for line in timeline.lines("crash") if line.value.get("node") == logged.node]
-    is_fatal = _anomaly_name(logged.report) == MEMORY_ERROR
-    return any(is_fatal or crash.get("last_words") == str(logged.report) for crash in crashes)
-
-
-def _anomaly(name: str, signature: str, reports: Sequence[LoggedReport], timeline: Timeline) -> Anomaly:
+def _anomaly(name: str, signature: str, reports: Sequence[LoggedReport]) -> Anomaly:
     node, time_ns, report = reports[0]
     nodes = sorted({logged.node for logged in reports})
     error = f"{report.error} in {report.stacks[0].own_frames[0]}"
@@ -142,10 +128,6 @@ def _anomaly(name: str, signature: str, reports: Sequence[LoggedReport], timelin
         "reports": sorted({str(logged.report) for logged in reports}),
         "last_lines": "\n".join(report.lines),
     }
-    if former := {_former_signature(logged.report) for logged in reports} - {signature}:
-        details["former_signatures"] = sorted(former)
-    if any(_has_ended_process(logged, timeline) for logged in reports):
-        details["ended_process"] = True
     events: tuple[dict[str, object], ...] = ()
     if time_ns is not None:
         details["at_s"] = round(time_ns / 1e9, 3)

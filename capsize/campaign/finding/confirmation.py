@@ -152,14 +152,20 @@ class Replay:
         """True if the fix is confirmed, False if a run failed, else "unknown"."""
         if self.anomaly is not None:
             return False
-        if self.may_be_fixed and not self.is_suspect and self._has_clean_runs() and self.points.lack is None:
-            return True
-        return "unknown"
+        return True if self.passes and not self.finding.rate_is_outdated else "unknown"
+
+    @property
+    def passes(self) -> bool:
+        """Whether a changed program has had all the clean runs that the finding asks for."""
+        is_clean = self.anomaly is None and not self.is_suspect
+        return is_clean and self.may_be_fixed and self._has_clean_runs() and self.points.lack is None
 
     @property
     def exit_code(self) -> int:
-        """0 if the fix is confirmed, 1 after a failure, else 2."""
-        return {True: 0, False: 1, "unknown": 2}[self.valid]
+        """0 if it passes, 1 after a failure, else 2."""
+        if self.passes:
+            return 0
+        return 2 if self.anomaly is None else 1
 
 
 def weigh(outcome: Outcome, finding: Finding) -> Outcome:

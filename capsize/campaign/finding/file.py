@@ -15,26 +15,14 @@ from capsize.campaign.finding.outcome import are_related
 from capsize.campaign.finding.project_folder import in_project
 from capsize.campaign.finding.rate import MAX_TRIES, Tally
 from capsize.campaign.finding.reproducer import RealReproducer, Reproducer, SimulatedReproducer
-from capsize.credentials import is_masked, masked
 from capsize.errors import CapsizeError, UsageError
 from capsize.history import store
 from capsize.history.json_object import JsonObject
-from capsize.history.versions import check_version
-from capsize.run.origin.fingerprint import SEPARATOR
+from capsize.history.versions import VERSIONS, check_version
 
 FILE = "finding.json"
 MARK = "finding"
 """The value of the key `capsize`. It tells findings from the other JSON files of a folder."""
-VERSION = 2
-"""Readers of version 1 compute another fingerprint, and let one simulated run confirm a fix."""
-VERSION_AFTER_0_7 = 3
-"""With a masked option, or a fingerprint of other files. Readers of version 2 would take the program for changed."""
-VERSION_WITH_CONDITIONS = 6
-"""The file version of a finding from real nodes.
-
-Readers of earlier versions would count runs that had another load, or other faults, crash points or scenarios.
-They would also skip a run that may show a stall, if the finding is named after another symptom.
-"""
 MIN_FRESH_SEEDS = 24
 """Simulated runs are cheap, so even a frequent bug gets this many. A change of timing may have made it rarer."""
 UNMEASURED_FRESH_SEEDS = 59
@@ -50,7 +38,7 @@ class Finding:
     directory: Path
     """The absolute path of the folder at which the reproducer's paths and modules start."""
     fingerprint: str | None = None
-    """Of the program with the bug; None if an earlier release tested it."""
+    """Of the program with the bug; None if it is unknown."""
     tally: Tally = field(default_factory=Tally)
     """The reproduction rate, measured apart from the search. For a simulated finding, that of fresh seeds."""
     after_s: float | None = None
@@ -104,7 +92,9 @@ class Finding:
     A run must then only go past these. With None, it must reach the state.
     """
     release: str | None = None
-    """The version of capsize that measured the rate on real nodes; None before 0.11."""
+    """The version of capsize that measured the rate on real nodes."""
+    rate_is_outdated: bool = False
+    """Whether the rate was measured under a load that capsize cannot repeat. Clean runs then pass, but prove no fix."""
 
     @property
     def clean_runs_needed(self) -> int | None:
@@ -130,6 +120,8 @@ class Finding:
 
         More tries of the same thing are better even if they lower the rate.
         """
+        if earlier.rate_is_outdated:
+            return self.tally.came_back > 0
         is_same = (self.fingerprint, self._measured) == (earlier.fingerprint, earlier._measured)
         if is_same and self.tally.came_back >= earlier.tally.came_back:
             return True
@@ -166,13 +158,9 @@ class Finding:
     def to_json(self, folder: Path) -> dict[str, Any]:
         """Return the content of its file in `folder`."""
         directory, reproducer = self.reproducer.anchored(self.directory)
-        lacks_credentials = any(is_masked(masked(str(value))) for value in reproducer.settings.values())
-        version = VERSION_AFTER_0_7 if lacks_credentials or SEPARATOR in (self.fingerprint or "") else VERSION
-        if not self.exact:
-            version = VERSION_WITH_CONDITIONS
         data = {
             "capsize": MARK,
-            "version": version,
+            "version": VERSIONS[FILE],
             "anomaly": self.anomaly,
             "symptoms": self.symptoms or None,
             "came_back": self.tally.came_back,
@@ -200,6 +188,7 @@ class Finding:
             "fingerprint": self.fingerprint,
             "capsize_digest": self.capsize_digest,
             "release": self.release,
+            "rate_is_outdated": self.rate_is_outdated or None,
             "directory": os.path.relpath(directory, folder.resolve()),
             **reproducer.to_json(),
         }
@@ -222,8 +211,6 @@ class Finding:
         check_version(data, str(path), name=FILE)
         try:
             tally = _tally(data["came_back"], data["tries"])
-            if "trial" in data and "unshrunk" not in data:  # version 1 counted the exact trial, which is no rate
-                tally = Tally()
             return cls(
                 str(data["anomaly"]),
                 SimulatedReproducer.from_json(data) if "trial" in data else RealReproducer.from_json(data),
@@ -254,6 +241,7 @@ class Finding:
                 symptoms=tuple(data.texts("symptoms")),
                 steps_before=tuple(data.texts("steps_before")) if data.get("steps_before") is not None else None,
                 release=data.text("release") or None,
+                rate_is_outdated=data.get("rate_is_outdated") is True,
             )
         except KeyError as error:
             raise UsageError(f"{path}: the finding lacks the key {error}") from error

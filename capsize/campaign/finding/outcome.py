@@ -8,7 +8,7 @@ from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from capsize.analysis.ignoring import finding_name, former_names
+from capsize.analysis.ignoring import finding_name
 from capsize.campaign.finding.progress import UnreachedPlay, steps_before, unreached_plays
 from capsize.campaign.finding.recorded_schedule import read_timeline
 from capsize.campaign.finding.suspicion import suspicion_of
@@ -33,7 +33,6 @@ from capsize.history.health_figures import HealthFigures
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Axis, Verdict, facts_of
 from capsize.report.stored_run import StoredRun
-from capsize.run.origin.fingerprint import is_same_program
 from capsize.trace.clocks.origin import recorded_origin_ns
 
 CHOOSING_A_LEADER = ("lead", "transfer-leader", "partition", "pause-process")
@@ -127,7 +126,6 @@ class Outcome:
     fingerprint: str | None = None
     run: str = ""
     """The name of the run's folder."""
-    legacy_fingerprint: str | None = None
     is_suspect: bool = False
     """Whether the `doubt` may be the bug itself, such as a stall that is not proved."""
     served: tuple[str, ...] = ()
@@ -173,9 +171,7 @@ class Outcome:
 
     def differs_from(self, fingerprint: str | None) -> bool:
         """Return whether the run is known to have tested another program than the one with this stored fingerprint."""
-        if fingerprint is None or self.fingerprint is None:
-            return False
-        return not is_same_program(fingerprint, self.fingerprint, self.legacy_fingerprint)
+        return None not in (fingerprint, self.fingerprint) and fingerprint != self.fingerprint
 
     @property
     def came_back(self) -> bool:
@@ -218,7 +214,7 @@ def observe(
     """
     folder, steps = runs / result.evidence, result.trial.schedule.steps
     has_history = (folder / store.HISTORY).is_file()
-    related = tuple(name for name in result.names if are_related(anomaly, name) or name in result.names_for(anomaly))
+    related = tuple(name for name in result.names if are_related(anomaly, name))
     if has_history and result.names and guilty and not related:
         related = _failures_of(guilty, result, folder)
     unrelated = tuple(name for name in result.names if name not in related)
@@ -290,7 +286,6 @@ def observe(
         fits=attempt.names if FIGURE in figures else None,
         cause=None if attempt.cause is None else attempt.cause.assumption,
         fingerprint=run.facts.text("fingerprint") or None,
-        legacy_fingerprint=run.facts.text("legacy_fingerprint") or None,
     )
 
 
@@ -406,11 +401,7 @@ def _failed_script(timeline: Timeline, anomalies: Sequence[Anomaly]) -> str | No
 
 def related_anomalies(name: str, verdict: Verdict) -> list[Anomaly]:
     """Return the anomalies of a run that count as the same bug."""
-    return [
-        each
-        for each in verdict.anomalies
-        if are_related(name, anomaly_name(finding_name(each))) or name in former_names(each)
-    ]
+    return [each for each in verdict.anomalies if are_related(name, anomaly_name(finding_name(each)))]
 
 
 def witness_of(anomalies: Sequence[Anomaly]) -> tuple[str, ...]:

@@ -136,7 +136,7 @@ class _Session:
                 folder = store.new_folder(self.root, RUNS, result.trial.seed, datetime.now(UTC))
                 testbed.keep(result.trial, folder, testbed.command(result.trial, folder))
                 outcome = replace(outcome, run=folder.name)
-            return replace(outcome, fingerprint=now["driver"], legacy_fingerprint=now["legacy_driver"])
+            return replace(outcome, fingerprint=now["program"])
 
         for trial in reproducer.exact_trials:
             replay.add_exact(outcome_of(testbed.execute(trial)))
@@ -147,7 +147,7 @@ class _Session:
             if finding.capsize_digest != now["capsize"]:
                 return
             replay.has_changed, self.trusts_fingerprint = True, False  # only the driver can have changed this run
-        self._recall(now["driver"])
+        self._recall(now["program"])
         used = replay.clean + replay.doubtful
         with contextlib.closing(run_fresh_seeds(reproducer, testbed, self.workers, used)) as results:
             for number, result in enumerate(results, start=1):

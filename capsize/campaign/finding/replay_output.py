@@ -53,6 +53,8 @@ def _is_known(replay: Replay) -> bool:
 
 def _strength(replay: Replay) -> str:
     finding = replay.finding
+    if replay.passes and finding.rate_is_outdated:
+        return "this confirms no fix: capsize cannot repeat the load under which the rate was measured"
     if replay.valid is True and not finding.tally.tries:
         return "the finding has no rate, so a bug that shows in fewer than 1 of 20 runs could have passed"
     if replay.valid is True:
@@ -86,14 +88,15 @@ def failed_run(replay: Replay, root: Path) -> Path | None:
 def replay_as_text(replay: Replay, root: Path, path: Path | None = None) -> str:
     """Return the verdict with its reasons. `root` is the store; `path` names the finding, if there are several."""
     first, *rest = sentences_of(replay)
-    lines = [f"{validity_name(replay.valid).upper():<8} {first}", *(f"  {sentence}" for sentence in rest)]
+    verdict = "NOT SEEN" if replay.passes and replay.valid is not True else validity_name(replay.valid).upper()
+    lines = [f"{verdict:<8} {first}", *(f"  {sentence}" for sentence in rest)]
     if path is not None:
         lines.append(f"  finding {path}")
     if (run := failed_run(replay, root)) is not None:
         lines.append(f"  report  {run / store.REPORT}")
         if not replay.came_back or not _is_known(replay):
             lines.append(f"  next    capsize shrink {shlex.quote(str(run))}")
-    elif replay.valid is not True and replay.uncounted is not None and replay.uncounted.run:
+    elif not replay.passes and replay.uncounted is not None and replay.uncounted.run:
         lines.append(f"  report  {root / RUNS / replay.uncounted.run / store.REPORT}")
     return "\n".join(map(terminal_line, lines))
 
@@ -101,9 +104,8 @@ def replay_as_text(replay: Replay, root: Path, path: Path | None = None) -> str:
 def replay_as_result(replay: Replay, root: Path, path: Path) -> Result:
     """Return the replay as a test case; a failure has the proof of its run."""
     run, sentences = failed_run(replay, root), sentences_of(replay)
-    verdict = Verdict(
-        "replay", {Axis.COVERAGE: Finding(replay.valid, () if replay.valid is True else tuple(sentences))}
-    )
+    coverage = Finding(True) if replay.passes else Finding(replay.valid, tuple(sentences))
+    verdict = Verdict("replay", {Axis.COVERAGE: coverage})
     return Result(
         "findings",
         str(path),

@@ -5,10 +5,9 @@ from __future__ import annotations
 import json
 import os
 import shlex
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, replace
-from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
@@ -157,7 +156,7 @@ class SimulatedReproducer:
     system: str | None = None
     options: Mapping[str, str] | None = None
     unshrunk: Trial | None = None
-    """The trial that first showed the anomaly. Findings of release 0.6 and before lack it."""
+    """The trial that first showed the anomaly."""
 
     @property
     def exact_trials(self) -> list[Trial]:
@@ -171,15 +170,6 @@ class SimulatedReproducer:
     def moved(self, old: Path, new: Path) -> SimulatedReproducer:
         """Return the reproducer itself: it has no workload."""
         return self
-
-    @classmethod
-    def of_command(cls, argv: Sequence[str], trial: Trial) -> SimulatedReproducer:
-        """Return the reproducer of a run of release 0.6 or before, which names its driver only in its command line."""
-        flags = dict(pairwise(argv))
-        if "--system" not in flags:
-            return cls(trial, flags.get("--core", WORD))
-        pairs = (value.partition("=") for flag, value in pairwise(argv) if flag == "--opt")
-        return cls(trial, system=flags["--system"], options={name: value for name, _, value in pairs})
 
     def testbed(self, root: Path, name: str) -> SimulatedCore:
         """Return the testbed, with its driver started. It stores no runs."""

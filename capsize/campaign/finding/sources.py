@@ -15,7 +15,6 @@ from capsize.analysis.simulation.evidence import is_simulated
 from capsize.campaign.finding.file import FILE, MARK, Finding
 from capsize.campaign.finding.outcome import related_anomalies, witness_of
 from capsize.campaign.finding.project_folder import in_project
-from capsize.campaign.finding.rate import Tally
 from capsize.campaign.finding.recorded_schedule import only_struck
 from capsize.campaign.finding.reproducer import RealReproducer, SimulatedReproducer
 from capsize.campaign.testbeds.alarms import anomaly_names
@@ -26,7 +25,13 @@ from capsize.diagnosis.catalog import anomaly_name
 from capsize.errors import UsageError
 from capsize.history import store
 from capsize.history.json_object import JsonObject
-from capsize.history.migrations.findings import migrate_finding
+from capsize.history.migrations.findings import (
+    fingerprint_of_driver,
+    first_trial_of_hunt,
+    is_of_early_hunt,
+    migrate_finding,
+    tested_by_command,
+)
 from capsize.history.migrations.scenario_names import migrate_config
 from capsize.nemesis.schedule import Schedule, parse
 from capsize.report.stored_run import FINDING, StoredRun
@@ -46,12 +51,13 @@ def read_finding(path: Path) -> Finding:
         directory = path.resolve().parent / data.text("directory")
         path = path.absolute()
         with in_project(directory.resolve() if directory.is_dir() else Path.cwd()):  # a fault may be the user's class
-            finding = Finding.from_json(JsonObject(migrate_finding(data)), path)
-        if finding.exact and "first" in data:  # a hunt of release 0.6 has the unshrunk trial only there
-            return with_first_trial(finding, Trial.from_json(data["first"]["trial"]))
-        return finding
-    if "first" in data and "name" in data:
-        return _of_earlier_hunt(path.parent, data)
+            return Finding.from_json(migrate_finding(data), path)
+    if is_of_early_hunt(data):
+        finding, first = (
+            finding_of_run(run_of_hunt(path.parent), anomaly_name(data.text("name"))),
+            first_trial_of_hunt(data),
+        )
+        return with_first_trial(finding, Trial.from_json(first)) if finding.exact and first else finding
     raise UsageError(f"{path}: this is not a finding; `capsize shrink RUN` writes one")
 
 
@@ -68,17 +74,6 @@ def finding_files(folder: Path) -> list[Path]:
     return [
         path for path in files if not (path.parent / store.RUN).exists() and (path.name == FILE or is_finding(path))
     ]
-
-
-def _of_earlier_hunt(folder: Path, data: JsonObject) -> Finding:
-    """Return a finding of a hunt of release 0.5 or before. Its file names a run, which has the settings."""
-    run = run_of_hunt(folder)
-    finding = finding_of_run(run, anomaly_name(data.text("name")))
-    if finding.exact:
-        return with_first_trial(finding, Trial.from_json(data["first"]["trial"]))
-    smallest, whole = Tally(*data.array("tally")), Tally(*data.array("confirmed"))
-    is_smallest = smallest.came_back and run.name == data.child("smallest").text("evidence")
-    return replace(finding, tally=smallest if is_smallest else whole)
 
 
 def with_first_trial(finding: Finding, first: Trial) -> Finding:
@@ -132,17 +127,15 @@ def finding_of_run(folder: Path, anomaly: str) -> Finding:
     directory = directory_of(run)
     if is_simulated(run):
         path = folder / TRIAL
-        if not path.is_file():  # earlier hunts kept the trial only beside their finding
+        if not path.is_file():  # a hunt may have the trial only beside its finding
             path = folder.parent / "findings" / folder.name / TRIAL
         if not path.is_file():
             raise UsageError(f"{folder}: this simulated run has no {TRIAL}; `{run.text('repeat')}` repeats it exactly")
         stored, trial = JsonObject(store.read_json(path)), read_trial(path)
-        if "tested" in stored:
-            simulated = SimulatedReproducer.from_json({**stored["tested"], "trial": stored})
-        else:
-            simulated = SimulatedReproducer.of_command(run.texts("argv"), trial)
+        tested = stored.get("tested") or tested_by_command(run.texts("argv"))
+        simulated = SimulatedReproducer.from_json({**tested, "trial": stored})
         shown, found_with = related_anomalies(anomaly, StoredRun.read(folder).verdict), stored.child("found_with")
-        finding = Finding(anomaly, simulated, directory, found_with.text("driver") or None)
+        finding = Finding(anomaly, simulated, directory, fingerprint_of_driver(found_with))
         if shown:
             finding = replace(finding, operations=witness_of(shown), capsize_digest=found_with.text("capsize") or None)
         return with_first_trial(finding, trial)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from capsize.analysis.ignoring import former_names
 from capsize.campaign.finding.issue import issue_of
 from capsize.campaign.hunt.finding import HuntFinding
 from capsize.campaign.testbeds.alarms import anomaly_names
@@ -50,4 +49,4 @@ def preemptions_of(finding: HuntFinding) -> list[str]:
 
 def _has_name(anomaly: Anomaly, name: str) -> bool:
     """Return whether a hunt gives this name to a finding with the anomaly."""
-    return name in former_names(anomaly) or name in map(anomaly_name, anomaly_names(Verdict("", {}, (anomaly,))))
+    return name in map(anomaly_name, anomaly_names(Verdict("", {}, (anomaly,))))

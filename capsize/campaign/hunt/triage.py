@@ -72,7 +72,7 @@ class Triage:
     def finding_of(self, result: TrialResult) -> HuntFinding | None:
         """Return the finding with an anomaly of this result. Real and simulated runs have separate findings."""
         for finding in self.findings:
-            if finding.exact == result.exact and result.names_for(finding.name):
+            if finding.exact == result.exact and finding.name in result.names:
                 return finding
         return None
 
@@ -87,7 +87,7 @@ class Triage:
             return
         finding = self._count(self.finding_of(result), result, run_number)
         for name in result.names:
-            if name.startswith("crashed-") and name not in result.names_for(finding.name) and not result.exact:
+            if name.startswith("crashed-") and name != finding.name and not result.exact:
                 own = self.finding_of(replace(result, alarms=(name,)))
                 crash_first = replace(result, alarms=tuple(dict.fromkeys((name, *result.alarms))))
                 self._count(own, crash_first, run_number)
@@ -101,7 +101,7 @@ class Triage:
         if finding is None:
             finding = self._new_finding(result, run_number)
         finding.runs += 1
-        others = [name for name in result.names if name not in result.names_for(finding.name)]
+        others = [name for name in result.names if name != finding.name]
         finding.other_anomalies.update(others)
         if result.evidence and not result.exact:
             finding.other_evidence = dict.fromkeys(others, result.evidence) | finding.other_evidence

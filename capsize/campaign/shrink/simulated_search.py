@@ -40,12 +40,12 @@ class SimulatedSearch:
             alarms = [name for name in self._testbed.execute(trial).alarms if are_related(anomaly, anomaly_name(name))]
             if alarms:
                 self._alarm = next((name for name in alarms if anomaly_name(name) == anomaly), alarms[0])
-                tally = earlier.tally if earlier.fingerprint == now["driver"] else Tally()
+                tally = earlier.tally if earlier.fingerprint == now["program"] else Tally()
                 self._finding = replace(
                     self._finding,
                     tally=tally,
                     run_s=earlier.run_s,
-                    fingerprint=now["driver"],
+                    fingerprint=now["program"],
                     capsize_digest=now["capsize"],
                     reproducer=replace(self._reproducer, trial=trial),
                 )

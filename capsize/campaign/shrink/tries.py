@@ -56,7 +56,7 @@ def tally_of(tries: Iterable[Try]) -> Tally:
 class TryLog:
     """All tries in their order. The file is rewritten after each one.
 
-    `about` describes what is tried. The tries of anything else in the file, or of an earlier release, are ignored.
+    `about` describes what is tried. The tries of anything else in the file are ignored.
     """
 
     def __init__(self, path: Path | None = None, *, about: Mapping[str, Any] | None = None) -> None:

@@ -6,8 +6,7 @@ from collections.abc import Mapping
 
 from capsize.campaign.trial import TrialResult
 from capsize.campaign.workers import digest
-from capsize.run.origin.fingerprint import fingerprint_of_command, is_same_program
-from capsize.run.origin.legacy_fingerprint import legacy_fingerprint_of_command
+from capsize.run.origin.fingerprint import fingerprint_of_command
 
 Fingerprint = Mapping[str, str]
 GONE = "gone since the driver changed"
@@ -15,16 +14,12 @@ GONE = "gone since the driver changed"
 
 def fingerprint_of(command: str) -> Fingerprint:
     """Return digests of capsize, and of the driver that a command line starts."""
-    return {
-        "driver": fingerprint_of_command(command),
-        "legacy_driver": legacy_fingerprint_of_command(command),
-        "capsize": digest(),
-    }
+    return {"program": fingerprint_of_command(command), "capsize": digest()}
 
 
 def has_other_driver(then: Fingerprint, now: Fingerprint) -> bool:
-    """Return whether the driver has changed since the stored fingerprint `then`."""
-    return not is_same_program(then.get("driver"), now.get("driver"), now.get("legacy_driver"))
+    """Return whether the driver is known to have changed since the stored fingerprint `then`."""
+    return then.get("program") not in (None, now.get("program"))
 
 
 def why_gone(name: str, result: TrialResult, then: Fingerprint, now: Fingerprint) -> str | None:

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
-from capsize.analysis.ignoring import finding_name, former_names, names_of
+from capsize.analysis.ignoring import names_of
 from capsize.campaign.testbeds.alarms import anomaly_names, any_succeeded, why_unknown
 from capsize.campaign.testbeds.coverage_points import situations
 from capsize.campaign.testbeds.testbed import SCHEDULES, Testbed
@@ -192,7 +192,6 @@ class RealNodes(Testbed):
             finished.folder.name,
             missing,
             aliases=names_of(*finished.verdict.anomalies),
-            renamed={finding_name(each): names for each in finished.verdict.anomalies if (names := former_names(each))},
             has_open_stall=valid == "unknown"
             and progress.OPEN_STALL in finished.verdict.figures.get(progress.NAME, ()),
         )

@@ -88,7 +88,7 @@ def replay(
         )
         if session.has_reproduced:
             return 0
-        return replaying.COULD_NOT_RUN if session.ended_by else UsageError.exit_code  # as in earlier releases
+        return replaying.COULD_NOT_RUN if session.ended_by else UsageError.exit_code
     stored = files.shown(path.resolve())  # the new run moves store/latest
     output = _Output(store, quiet=quiet, as_json=as_json)
     with output:

@@ -19,16 +19,12 @@ from capsize.campaign.finding.rate import Tally
 from capsize.campaign.finding.replay import with_changes
 from capsize.campaign.finding.reproducer import RealReproducer
 from capsize.campaign.finding.sources import (
-    failed_run,
-    finding_of_run,
-    leading_anomaly,
-    named_anomaly,
     read_finding,
-    run_of_hunt,
 )
 from capsize.campaign.finding.text import cost_sentence, facts_of, rate_sentence
 from capsize.campaign.shrink.destination import Destination
 from capsize.campaign.shrink.session import Shrinking
+from capsize.campaign.shrink.source import failure_in, fresh_failure, stored_failure
 from capsize.campaign.shrink.tries import tally_of
 from capsize.cli import options
 from capsize.cli.progress import Progress
@@ -43,11 +39,11 @@ SHRUNK_SCHEDULE = "schedule-shrunk.json"
 
 
 @click.command("shrink")
-@click.argument("folder", metavar="RUN", type=options.PATH)
+@click.argument("path", metavar="RUN|FINDING", type=options.PATH)
 @click.option(
     "--out",
     type=click.Path(),
-    show_default=f"RUN/{FILE}",
+    show_default=f"RUN/{FILE}, or FINDING",
     help="Write the finding to this file, or into this folder. End the name of a new folder with a slash.",
 )
 @click.option(
@@ -64,7 +60,7 @@ SHRUNK_SCHEDULE = "schedule-shrunk.json"
 @options.as_json
 @options.quiet
 def shrink(
-    folder: Path,
+    path: Path,
     out: str | None,
     wanted: str | None,
     seconds: float,
@@ -81,30 +77,36 @@ def shrink(
     Run this before you fix the bug. capsize searches for the faults, load and settings that reproduce the anomaly of
     RUN fastest, and then measures how often they do. The result is a finding: one file for `capsize replay`.
 
-    Run the same command again to continue the search. Exit code 2 means that the anomaly did not reproduce.
+    Run it again, on RUN or on the file FINDING, to continue the search. Exit code 2 means that the anomaly did not
+    reproduce.
     """
-    folder, finding = _failure_in(folder, wanted)
+    changes, began_s = parse_options(opt), time.monotonic()
+    if not path.is_file():
+        folder, finding = failure_in(path, wanted)
+    else:
+        if wanted is not None:
+            raise UsageError(f"--anomaly: {path} is a finding, which has only one anomaly; name its run instead")
+        finding, out = with_changes(read_finding(path), system, changes, backend), out or str(path)
+        with Progress(quiet=quiet) as progress:
+            failure = stored_failure(finding, store) or fresh_failure(finding, store, seconds, workers, progress.log)
+            if failure is None:
+                progress.answer(_not_reproduced(finding, path, as_json=as_json))
+                return 2
+        (folder, finding), seconds = failure, max(0.0, seconds - (time.monotonic() - began_s))
     file = None if out is None else Path(out)
     if out is not None and (out.endswith("/") or Path(out).is_dir()):
         file = Path(out, f"{finding.anomaly}.json")
-    finding = with_changes(finding, system, parse_options(opt), backend)
+    finding = with_changes(finding, system, changes, backend)
     shrunk = shrink_and_print(folder, finding, store, seconds, workers, out=file, as_json=as_json, quiet=quiet)
     return 0 if shrunk.has_reproduced else 2
 
 
-def _failure_in(folder: Path, wanted: str | None) -> tuple[Path, Finding]:
-    """Return the failed run that the user means, and its finding before shrinking."""
-    if (folder / FILE).is_file() and not (folder / files.RUN).exists():
-        of_hunt, folder = read_finding(folder), run_of_hunt(folder)
-        if of_hunt.exact and wanted is None:
-            return folder, of_hunt
-        anomaly: str | None = of_hunt.anomaly
-    else:
-        folder = failed_run(files.run_folder(folder))
-        anomaly = leading_anomaly(folder)
-    if anomaly is None:
-        raise UsageError(f"{folder}: this run has no anomaly; shrink needs one that was INVALID")
-    return folder, finding_of_run(folder, anomaly if wanted is None else named_anomaly(folder, wanted))
+def _not_reproduced(finding: Finding, path: Path, *, as_json: bool) -> str:
+    """Return the answer for the file of a finding whose bug did not show."""
+    if not as_json:
+        return terminal_line(f"UNKNOWN  {finding.anomaly} did not reproduce this time, so {path} stays as it is")
+    data = _summary(finding, finding, str(path)) | {"schedule": "", "repeat": _replay_command(finding, str(path))}
+    return json.dumps({"version": 1, "command": "shrink", **data})
 
 
 def shrink_and_print(
@@ -189,24 +191,33 @@ def _as_data(session: Shrinking, original: Finding, took_s: float) -> dict[str, 
     finding, out = session.finding, str(files.shown(session.out.path))
     reproducer, schedule = finding.reproducer, str(files.shown(session.run / SHRUNK_SCHEDULE))
     if isinstance(reproducer, RealReproducer):
-        steps, limit_s = reproducer.schedule.steps, reproducer.config.time_limit_s
         repeat = replace(reproducer.config, schedule=schedule).command()
     else:
-        steps, limit_s = reproducer.trial.schedule.steps, reproducer.trial.options.get("time_limit_s", 0.0)
         repeat = _replay_command(finding, out)
+    return _summary(finding, original, out) | {
+        "tried": session.new_tries,
+        "took_s": round(took_s, 1),
+        "anomalies": Counter(name for each in session.tries for name in each.outcome.related + each.outcome.unrelated),
+        "schedule": schedule,
+        "report": str(files.shown(session.evidence / files.REPORT)),
+        "repeat": repeat,
+    }
+
+
+def _summary(finding: Finding, original: Finding, path: str) -> dict[str, Any]:
+    """Return the keys of --json that describe the finding in the file at `path`."""
+    reproducer = finding.reproducer
+    if isinstance(reproducer, RealReproducer):
+        steps, limit_s = reproducer.schedule.steps, reproducer.config.time_limit_s
+    else:
+        steps, limit_s = reproducer.trial.schedule.steps, reproducer.trial.options.get("time_limit_s", 0.0)
     return {
         "anomaly": finding.anomaly,
-        "finding": out,
+        "finding": path,
         "from_faults": len(original.reproducer.trial.schedule.steps),
         "faults": len(steps),
         "time_limit_s": limit_s,
         "came_back": finding.tally.came_back,
         "tries": finding.tally.tries,
-        "tried": session.new_tries,
-        "took_s": round(took_s, 1),
-        "anomalies": Counter(name for each in session.tries for name in each.outcome.related + each.outcome.unrelated),
         "steps": [step.to_json() for step in steps],
-        "schedule": schedule,
-        "report": str(files.shown(session.evidence / files.REPORT)),
-        "repeat": repeat,
     }

@@ -150,7 +150,7 @@ def opening_with(root_cause: RootCause, finding: str) -> RootCause:
 def _is_finding(anomaly: Anomaly, finding: str) -> bool:
     """Return whether a finding has its name from the anomaly; that of a crash has words of its message, too."""
     details = anomaly.details
-    message = " ".join([str(details.get("signature", "")), *details.get("former_signatures", ())]).lower()
+    message = str(details.get("signature", "")).lower()
     if message and finding.startswith(f"{anomaly.name}-"):
         return all(word in message for word in finding.removeprefix(f"{anomaly.name}-").split("-"))
     if anomaly.name == "violation":

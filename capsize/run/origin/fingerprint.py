@@ -25,8 +25,6 @@ from capsize.cluster.systems.maelstrom import Maelstrom
 from capsize.run.origin.program_files import files_below, files_of_command, with_modules
 
 CLUSTER_PACKAGE = Path(inspect.getfile(Cluster)).resolve().parent
-SEPARATOR = "/"
-"""Where release 0.7 chose other files, its digest follows this. Its findings can be compared with nothing else."""
 
 
 def fingerprint_of_cluster(cluster: Cluster, workload: object = None) -> str:
@@ -34,67 +32,43 @@ def fingerprint_of_cluster(cluster: Cluster, workload: object = None) -> str:
 
     The user's adapter, client and workload count, too: the fix may be a flag of the server, or be in its client.
     """
-    return _joined(*(_digest_of_cluster(cluster, workload, as_in_0_7) for as_in_0_7 in (False, True)))
-
-
-def _digest_of_cluster(cluster: Cluster, workload: object, as_in_0_7: bool) -> str:
     paths = {path for node in cluster.nodes for path in node.uploaded}
     if not isinstance(cluster.system, Maelstrom | RunsImages):  # their nodes run a launcher of capsize
-        paths.update(path for node in cluster.nodes for path in _files_of_node(node, as_in_0_7))
-    paths.update(_files_of_class(type(workload), as_in_0_7))
+        paths.update(path for node in cluster.nodes for path in _files_of_node(node))
+    paths.update(_files_of_class(type(workload)))
     texts: list[str] = []
     for system in filter(None, (cluster.system, cluster.then)):
-        paths.update(_files_of_class(type(system), as_in_0_7))
+        paths.update(_files_of_class(type(system)))
         if isinstance(system, RunsImages):
             texts += system.image_digests()
         elif system.image:  # its tag stays when it is rebuilt
             texts.append(getattr(cluster.backend, "image_id", ""))
         if isinstance(system, Maelstrom):
-            paths |= files_of_command(system.argv, Path(), as_in_0_7=as_in_0_7)
+            paths |= files_of_command(system.argv, Path())
         if isinstance(system, DescribedSystem):
             texts.append(json.dumps(system.description, sort_keys=True, default=str))
             client = list(map(str, system.description["client"].get("command", [])))
-            paths |= files_of_command(client, system.folder, as_in_0_7=as_in_0_7)
+            paths |= files_of_command(client, system.folder)
     return digest_of((path for path in paths if not _is_launcher(path)), texts)
 
 
 def fingerprint_of_command(command: str) -> str:
     """Return a digest of the program that a command line starts in the working directory, such as a driver."""
-    argv = shlex.split(command)
-    return _joined(*(digest_of(files_of_command(argv, Path(), as_in_0_7=as_in_0_7)) for as_in_0_7 in (False, True)))
-
-
-def _joined(digest: str, of_0_7: str) -> str:
-    return digest if digest == of_0_7 else f"{digest}{SEPARATOR}{of_0_7}"
-
-
-def is_same_program(stored: str | None, now: str | None, of_0_6: str | None = None) -> bool:
-    """Return whether a stored fingerprint, of any release, is that of the program whose fingerprint is `now`.
-
-    >>> is_same_program("a/b", "a/c"), is_same_program("b", "a/b"), is_same_program("a/b", "c/b")
-    (True, True, False)
-    """
-    if stored is None or now is None:
-        return stored == now
-    return stored.partition(SEPARATOR)[0] in (*now.split(SEPARATOR), of_0_6)
+    return digest_of(files_of_command(shlex.split(command), Path()))
 
 
 def covers_no_file(fingerprint: str) -> bool:
     """Return whether capsize found no file of a program, so that it cannot see a change."""
-    return fingerprint.partition(SEPARATOR)[0] == digest_of([])
+    return fingerprint == digest_of([])
 
 
 def digest_of(paths: Iterable[Path], texts: Sequence[str] = ()) -> str:
     """Return a digest of the contents of files and folders, and of further texts."""
-    return combine_digests(digests_of_files(file for path in paths for file in files_below(path)), texts)
-
-
-def combine_digests(digests: Iterable[str], texts: Sequence[str]) -> str:
-    """Return one short digest. The order of `digests` does not matter."""
+    digests = _digests_of_files(file for path in paths for file in files_below(path))
     return hashlib.sha256(json.dumps([sorted(set(digests)), texts]).encode()).hexdigest()[:12]
 
 
-def digests_of_files(files: Iterable[Path]) -> Iterator[str]:
+def _digests_of_files(files: Iterable[Path]) -> Iterator[str]:
     """Yield the digest of each readable file."""
     for file in files:
         with contextlib.suppress(OSError):
@@ -113,20 +87,20 @@ def _digest_of_file(path: Path, changed_ns: int, size: int) -> str:
         return hashlib.file_digest(file, "sha256").hexdigest()
 
 
-def _files_of_node(node: Node, as_in_0_7: bool) -> Iterator[Path]:
+def _files_of_node(node: Node) -> Iterator[Path]:
     """Yield the files of this machine that the node's command names. Those in its own folder change with each run."""
     if node.started_with is not None:
         argv = ["python" if word == node.python else word for word in node.started_with.argv]
-        files = files_of_command(argv, Path(node.started_with.cwd or node.root), as_in_0_7=as_in_0_7)
+        files = files_of_command(argv, Path(node.started_with.cwd or node.root))
         yield from (file for file in files if not file.is_relative_to(node.root))
 
 
-def _files_of_class(own: type, as_in_0_7: bool) -> Iterator[Path]:
+def _files_of_class(own: type) -> Iterator[Path]:
     """Yield the user's files that define a class or its bases, with their modules."""
     for cls in own.__mro__:
         if cls.__module__.partition(".")[0] not in {"capsize", *sys.stdlib_module_names}:
             with contextlib.suppress(TypeError, OSError):
-                yield from with_modules(Path(inspect.getfile(cls)), as_in_0_7=as_in_0_7)
+                yield from with_modules(Path(inspect.getfile(cls)))
 
 
 def _is_launcher(path: Path) -> bool:

@@ -42,25 +42,22 @@ COMMENTS = {
 """By the suffix of a script; all others have `HASH_COMMENT`."""
 
 
-def files_of_command(argv: Sequence[str], folder: Path, *, as_in_0_7: bool = False) -> set[Path]:
-    """Return the files that a command names if it starts in `folder`, with their modules, sources and class path.
-
-    Release 0.7 looked neither into `sh -c` nor for sources, and took the words of comments for names of modules.
-    """
+def files_of_command(argv: Sequence[str], folder: Path) -> set[Path]:
+    """Return the files that a command names if it starts in `folder`, with their modules, sources and class path."""
     while list(argv[:2]) == ["sh", "-c"] and len(argv) > 4:  # `sh -c SCRIPT NAME …` wraps the real command
         argv = argv[4:]
-    files = set[Path]() if as_in_0_7 else compiled_sources(argv, folder) | _files_of_shell_script(argv, folder)
+    files = compiled_sources(argv, folder) | _files_of_shell_script(argv, folder)
     for before, word in pairwise(["", *argv]):
         if before in CLASS_PATH:
             files.update(_class_path(word, folder))
         elif before == "-m":
-            files.update(_modules(folder, word.split("."), as_in_0_7))
+            files.update(_modules(folder, word.split(".")))
         elif Path(word).name == "java" and {*CLASS_PATH, "-jar"}.isdisjoint(argv):
             files.update(_class_path(".", folder))
         elif _is_interpreter(word):
             continue
         elif os.path.isfile(folder / word):  # noqa: PTH113 (`Path.is_file` raises for a long name)
-            files.update(with_modules(folder / word, as_in_0_7=as_in_0_7))
+            files.update(with_modules(folder / word))
         elif not before and (program := shutil.which(word)):
             files.add(Path(program))
     return files
@@ -109,12 +106,12 @@ def _class_path(paths: str, folder: Path) -> Iterator[Path]:
             yield from (file for file in files_below(folder / name) if file.suffix in ON_CLASS_PATH)
 
 
-def with_modules(file: Path, *, as_in_0_7: bool = False) -> set[Path]:
+def with_modules(file: Path) -> set[Path]:
     """Return the file and, if it is a script, the modules beside or below it that it may import."""
-    return {file, *_modules(file.parent, _words_of_script(file, as_in_0_7), as_in_0_7)}
+    return {file, *_modules(file.parent, _words_of_script(file))}
 
 
-def _modules(folder: Path, words: Iterable[str], with_comments: bool) -> set[Path]:
+def _modules(folder: Path, words: Iterable[str]) -> set[Path]:
     """Return the scripts below `folder` that the words name, and those that these scripts name in turn.
 
     Matching names instead of parsing imports works for every language, and for imports that are made at run time.
@@ -130,19 +127,18 @@ def _modules(folder: Path, words: Iterable[str], with_comments: bool) -> set[Pat
         for path in named:
             if path.suffix in SCRIPTS:
                 modules.add(path)
-                names |= _words_of_script(path, with_comments)
+                names |= _words_of_script(path)
             elif not path.is_symlink():
                 entries += _entries(path)
     return modules
 
 
-def _words_of_script(file: Path, with_comments: bool) -> set[str]:
+def _words_of_script(file: Path) -> set[str]:
     with contextlib.suppress(OSError), file.open("rb") as stream:
         content = stream.read(MAX_SCRIPT_BYTES)
         if file.suffix in SCRIPTS or content.startswith(b"#!"):
             text = content.decode(errors="replace")
-            if not with_comments:
-                text = re.sub(COMMENTS.get(file.suffix, HASH_COMMENT), "", text, flags=re.MULTILINE)
+            text = re.sub(COMMENTS.get(file.suffix, HASH_COMMENT), "", text, flags=re.MULTILINE)
             return {*re.findall(r"\w+", text), *re.findall(r"[\w-]+", text)}
     return set()
 

@@ -22,7 +22,6 @@ from capsize.nemesis.faults import FAULTS
 from capsize.nemesis.schedule import Schedule
 from capsize.run.monitors.machine_watch import is_full
 from capsize.run.origin.fingerprint import fingerprint_of_cluster
-from capsize.run.origin.legacy_fingerprint import legacy_fingerprint_of_cluster
 from capsize.run.origin.provenance import origin, product, tested_program, users_program
 from capsize.run.phases.teardown import dump_logs
 from capsize.run.plan.missing_hooks import is_users_own, missing_hooks, needs_changed_code
@@ -112,7 +111,6 @@ class RunRecord:
             unplayable=dict(plan.unplayable),
             release=cluster.release(),
             fingerprint=fingerprint_of_cluster(cluster, plan.workload),
-            legacy_fingerprint=legacy_fingerprint_of_cluster(cluster),
         )
 
     def add_clock(self, origin_ns: int) -> None:

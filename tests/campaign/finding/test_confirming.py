@@ -102,12 +102,6 @@ def test_after_a_whole_search_a_bug_that_is_still_there_is_rarely_called_gone(ra
     assert codes.count(1) >= (1 - LUCK) * with_rate
 
 
-def test_a_stored_fingerprint_of_the_earlier_kind_still_compares():
-    replay = replayed([replace(CLEAN, legacy_fingerprint="old")] * 100)
-    assert (replay.exit_code, replay.clean) == (2, 12)
-    assert "--changed" in replay_as_text(replay, Path())
-
-
 def test_a_run_that_may_show_the_bug_is_never_dropped():
     assert replayed([DOUBTFUL, *repeat(CLEAN, 9)]).exit_code == 0
     replay = replayed([DOUBTFUL, SUSPECT, DOUBTFUL, *repeat(CLEAN, 9)])

@@ -273,22 +273,9 @@ def test_races_in_lambdas_are_named_after_the_functions_around_them(tmp_path):
     callers = [["twice<elect()::<lambda()> > raft.cc"], ["Log::replicate(int) const raft.cc"], []]
     verdict = checked(tmp_path, "".join(race_in("operator() raft.cc", *each) for each in callers))
     assert names(verdict) == ["data-race-elect", "data-race-replicate", "data-race-raft-lambda"]
-    assert not Ignored.of(verdict, ["data-race-operator"]).left
 
 
 @pytest.mark.parametrize(("sample", "has_caveat"), [("thread-race", True), ("go-race", False)])
 def test_thread_sanitizer_sees_only_instrumented_libraries(tmp_path, sample, has_caveat):
     (anomaly,) = checked(tmp_path, output(sample)).anomalies
     assert ("suppressions" in anomaly.because[-1]) is has_caveat
-
-
-def test_ignoring_crashes_covers_only_a_report_that_ended_the_process(tmp_path):
-    def left(log, *lines):
-        return Ignored.of(checked(tmp_path, log, *lines), ["crashed"]).left
-
-    assert left(output("address"), crash(output("address"))) == ()
-    assert left(output("address"), crash("==7==ABORTING")) == ()
-    assert left(output("undefined"), crash(output("undefined"))) == ()
-    assert left(output("address")) == ("memory-error",)
-    assert left(output("address"), nemesis("crash", 6, node="n1", code=1, last_words="no log")) == ("memory-error",)
-    assert left(output("go-race"), crash("panic: no log")) == ("data-race",)

@@ -45,7 +45,6 @@ def test_shrink_and_replay_ask_for_the_option(capsize, capsys):
     shrink = ["shrink", "store/latest", "--out", "f.json", "--workers", "1"]
     assert capsize(*shrink) == capsize("simulate", *SMALL[:2], "--trial", "store/latest/trial.json") == 254
     assert capsize(*shrink, "--opt", f"mistake={URL}") == 0
-    assert json.loads(Path("f.json").read_text())["version"] == 3
     capsys.readouterr()
     assert capsize("replay", "f.json") == 254
     assert "--opt mistake=" in capsys.readouterr().err

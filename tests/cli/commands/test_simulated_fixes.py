@@ -155,3 +155,22 @@ def test_fresh_runs_of_a_script_differ_in_their_timing_or_their_fault():
         fresh = list(islice(fresh_trials(SimulatedReproducer(trial, unshrunk=trial), testbed), 3))
         assert len({(each.timing_seed, *each.injected.items()) for each in fresh}) == 3
         assert [result.valid for result in testbed.execute_all(fresh)] == [True] * 3
+
+
+def test_shrink_improves_the_file_of_a_finding_without_its_run(path):
+    shutil.rmtree("store")
+    before = json.loads(path.read_text())
+    assert invoke(["shrink", str(path), "--workers", "1", "--for", "20s"]) == 0
+    after = json.loads(path.read_text())
+    assert list(path.parent.iterdir()) == [path]
+    assert after["came_back"] > before["came_back"]
+    assert (after["origin"], after["unshrunk"]) == (before["origin"], before["unshrunk"])
+
+
+def test_shrink_leaves_the_file_of_a_fixed_bug_as_it_is(path, capsys):
+    before = path.read_text()
+    Path("primary.py").write_text(SOUND)
+    capsys.readouterr()
+    assert invoke(["shrink", str(path), "--workers", "1", "--json"]) == 2
+    assert json.loads(capsys.readouterr().out)["finding"] == str(path)
+    assert path.read_text() == before

@@ -17,11 +17,9 @@ from capsize.cluster.loading.find import make
 from capsize.cluster.network import attach
 from capsize.cluster.node import Command
 from capsize.run.origin.fingerprint import (
-    covers_no_file,
     digest_of,
     fingerprint_of_cluster,
     fingerprint_of_command,
-    is_same_program,
 )
 from capsize.run.origin.program_files import files_of_command
 
@@ -103,18 +101,6 @@ def test_a_command_that_compiles_has_its_sources_and_no_others(write, tmp_path, 
     write(program | dict.fromkeys(["cmd/main_test.go", "plot/plot.go", "target/debug/out.rs"], ""))
     files = files_of_command(shlex.split(command), Path())
     assert {str(file.resolve().relative_to(tmp_path.resolve())) for file in files} == set(program)
-
-
-def test_an_unchanged_program_is_that_of_a_finding_of_release_0_7(write):
-    write({"driver": "#!/bin/sh\n# see plot", "plot.py": ""})
-    direct, wrapped = fingerprint_of_command("./driver"), fingerprint_of_command("sh -c './driver --x'")
-    assert is_same_program(digest_of([Path("driver"), Path("plot.py")]), direct)
-    assert is_same_program(digest_of([]), wrapped)
-    write({"plot.py": "edited"})
-    assert is_same_program(direct, fingerprint_of_command("./driver"))
-    write({"driver": "fixed"})
-    assert not is_same_program(wrapped, fingerprint_of_command("sh -c './driver --x'"))
-    assert not covers_no_file(wrapped)
 
 
 def test_a_replay_says_that_the_fingerprint_covers_no_file(write):

@@ -1,21 +1,16 @@
 """Crashes are told apart by their innermost cause, and findings that have the name of the outer error still match."""
 
-import json
-
 import pytest
 
-from capsize.analysis.ignoring import Ignored, finding_name, former_names
-from capsize.campaign.finding.outcome import observe, related_anomalies
-from capsize.campaign.trial import Trial, TrialResult
+from capsize.analysis.ignoring import Ignored, finding_name
+from capsize.campaign.finding.outcome import related_anomalies
 from capsize.checker.cluster.crashed import check_crashes
 from capsize.history.columns import History
-from capsize.nemesis.schedule import Schedule
 from capsize.trace.logs.causes import PYTHON_LINK
 from capsize.trace.logs.last_error import from_last_error, last_error
 
 FRAME = "\tat org.example.Peer.load(Peer.java:12)\n"
 OUTER = f"ERROR exiting\njava.lang.RuntimeException: Unable to run quorum server\n{FRAME}"
-OUTER_NAME = "crashed-java-lang-runtimeexception-unable-run"
 EPOCH = f"Caused by: java.io.IOException: epoch 4 is old\n{FRAME}\t... 4 more\n"
 CUT = f"Caused by: java.io.EOFException\n\tat java.base/java.io.DataInputStream.readInt(D.java:3)\n{FRAME}"
 TRACEBACK = "Traceback (most recent call last):\n" + '  File "s.py", line 1, in load\n    read()\n' * 30
@@ -57,15 +52,3 @@ def test_two_causes_under_one_error_are_two_findings():
     assert "quorum server, caused by IOException: epoch 4 is old" in epoch.because[0]
     assert related_anomalies("crashed-eofexception-peer-load", verdict) == [cut]
     assert Ignored.of(verdict, [finding_name(epoch)]).exit_code == 1
-
-
-def test_a_finding_with_the_name_of_the_outer_error_still_matches(tmp_path):
-    verdict = verdict_of(OUTER + EPOCH)
-    (crash,) = verdict.anomalies
-    assert Ignored.of(verdict, [OUTER_NAME]).passes
-    assert related_anomalies(OUTER_NAME, verdict) == [crash]
-    name = finding_name(crash)
-    result = TrialResult(Trial(1, {}, Schedule((), 1)), False, (name,), renamed={name: former_names(crash)})
-    stored = TrialResult.from_json(json.loads(json.dumps(result.to_json())))
-    assert observe(OUTER_NAME, stored, tmp_path).came_back
-    assert not observe("crashed-eofexception-peer-load", stored, tmp_path).came_back
