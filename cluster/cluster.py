@@ -98,6 +98,8 @@ class Cluster:
         self._set_up = ClusterSetUp(system, self.nodes, self.client_nodes)
         self._first_starts = FirstStarts()
         self._was_ready = False
+        self.first_request_s: float | None = None
+        """When the first request that succeeded was sent, on the monotonic clock."""
         self._polls: dict[str, Future[Poll]] = {}
         self._status_errors: dict[str, Exception] = {}
         """Node -> the error of its last status request, if that failed."""
@@ -294,8 +296,10 @@ class Cluster:
                 node = self.client_nodes[attempt % len(self.client_nodes)]
                 attempt += 1
                 hurried = deadline - time.monotonic() < TRY_S
+                sent_s = time.monotonic()
                 error = self._try_write(node, send, deadline)
                 if error is None:
+                    self.first_request_s = self.first_request_s or sent_s
                     ports_s = max(PORTS_S, time.monotonic() - began)
                     absent = self._wait_for_joins(self.nodes, time.monotonic() + JOIN_S)
                     self._wait_for_clients(self.nodes, min(deadline, time.monotonic() + ports_s))

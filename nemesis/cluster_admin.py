@@ -327,6 +327,14 @@ class ClusterAdmin:
         """Return whether some nodes are upgraded, and others are not."""
         return 0 < len(self._cluster.upgraded) < len(self._cluster.nodes)
 
+    def has_used_disk(self, name: str) -> bool:
+        """Return whether a node has written to its data disk since the cluster's first request.
+
+        Earlier writes do not count: a server may put only a lock file there.
+        """
+        since_s = self._cluster.first_request_s or 0.0
+        return self.node(name).disk.was_written(time.monotonic() - since_s)
+
     def can_write(self) -> bool:
         """Return whether the workload has a spare object."""
         return self._cluster.probe_requests.change(1) is not None

@@ -72,7 +72,15 @@ def _check_health(evidence: Evidence) -> list[Verdict]:
     config = evidence.config
     kinds = [str(kind) for kind in evidence.run.get("kinds", config.faults)]
     nodes = client_names(evidence.system.roles, evidence.nodes)
-    health = Health(kinds, nodes, rate=config.rate, model=evidence.model, reads=evidence.reads)
+    health = Health(
+        kinds,
+        nodes,
+        rate=config.rate,
+        model=evidence.model,
+        reads=evidence.reads,
+        is_durable=evidence.run.get("durable") is True,
+        are_default=config.has_default_faults,
+    )
     return [health.check(evidence.history, evidence.budget)]
 
 

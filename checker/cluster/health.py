@@ -29,6 +29,7 @@ from capsize.checker.liveness.requests import KEY_PROBE, READ_PROBE, WRITE_PROBE
 from capsize.checker.models.model import Model, typed
 from capsize.history.cluster.script_lines import scripted_objects
 from capsize.history.cluster.timeline import SCENARIO, Line, RecordedFault, Timeline, names
+from capsize.history.cluster.unused_disks import found_no_disk_in_use
 from capsize.history.columns import OK, History
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import Operation, freeze
@@ -50,7 +51,8 @@ class Health:
     """The checker. `kinds`: the fault words chosen for the run; `nodes`: the nodes that had to answer final reads.
 
     `rate`: the planned operations a second, 0 if unknown. `model`: the model of the object; `reads`: its operations
-    that change nothing.
+    that change nothing. `is_durable`: the adapter promises that commands reach the disks. `are_default`: capsize has
+    chosen the faults.
     """
 
     kinds: Sequence[str] = ()
@@ -58,6 +60,8 @@ class Health:
     rate: float = 0.0
     model: Model[Any] | None = None
     reads: Collection[str] = ("read", "get")
+    is_durable: bool = False
+    are_default: bool = False
 
     def check(self, history: History, budget: Budget) -> Verdict:
         """Return the verdict on coverage, liveness and harness. Cost: linear in the length of the history."""
@@ -104,12 +108,25 @@ class Health:
         for kind, faults in by_kind.items():
             faults = [fault for fault in faults if fault.within is None]  # otherwise its scenario was not reached
             landed, missed = sum(fault.landed is True for fault in faults), [f for f in faults if f.landed is False]
+            if self.are_default and not self.is_durable and any(map(found_no_disk_in_use, missed)):
+                continue  # the server may keep its state in memory
             if not landed and (missed or kind in self.kinds):
                 why = "; ".join(dict.fromkeys(map(_why, faults))) or "it was never tried"
                 reasons[kind] = f"{kind} never landed: {why}"
             elif landed < len(missed):
                 reasons[kind] = f"{kind} landed in only {landed} of {landed + len(missed)} tries: {_why(missed[0])}"
         return reasons
+
+    def _without_disks(self, history: History, timeline: Timeline) -> RecordedFault | None:
+        """Return a fault which shows that a durable server keeps its commands elsewhere than on capsize's disks.
+
+        Later faults may seem to land, because a restart rewrites other files.
+        """
+        changes = history.columns.return_ns[(history.columns.outcome == OK) & ~history.has_f(list(self.reads))]
+        if not self.is_durable or not len(changes):
+            return None
+        later = (fault for fault in timeline.faults.values() if fault.start_ns > changes.min())
+        return next(filter(found_no_disk_in_use, later), None)
 
     def _coverage(
         self, history: History, timeline: Timeline, by_kind: Mapping[str, Sequence[RecordedFault]], final: FinalReads
@@ -132,7 +149,11 @@ class Health:
             if not by.get("ok") and sum(by.values()) >= TRIES_THAT_SHOULD_DO:
                 why = f"; {NO_NODE_LED}" if f in _failed_without_leader(history) else ""
                 because.append(f"none of {sum(by.values())} {f} operations succeeded{_usual_error(history, f)}{why}")
-        because += self._seldom_landed(by_kind).values()
+        seldom = self._seldom_landed(by_kind)
+        because += seldom.values()
+        untouched = self._without_disks(history, timeline)
+        if untouched is not None and not any(_why(untouched) in reason for reason in seldom.values()):
+            because.append(f"{untouched.name} did not land: {_why(untouched)}")
         for fault in timeline.faults.values():
             if fault.healed is False and fault.step == SCENARIO:
                 because.append(str(fault.detail("heal-probe").get("reason")))

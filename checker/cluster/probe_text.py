@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from capsize.history.cluster.unused_disks import UNUSED_DISKS
+
 MOST = 300
 """Characters of a sentence."""
 NOTHING = "anything that arrives"
@@ -32,6 +34,8 @@ def in_a_sentence(detail: Mapping[str, Any]) -> str:
     >>> in_a_sentence({"base_before": {"n4": 182}, "base_after": {"n4": 182}, "verified": False})
     'the log of n4 still begins after index 182'
     """
+    if UNUSED_DISKS in detail:
+        return str(detail.get("reason"))
     if ports := detail.get(BYPASSED):
         return f"the nodes talk past the proxy of the local backend (port: {', '.join(ports)}); {PROXY_REMEDY}"
     if any(isinstance(seen, Mapping) and seen.get("preloaded") is False for seen in detail.values()):

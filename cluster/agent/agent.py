@@ -16,7 +16,7 @@ import time
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from capsize.cluster.agent.clocks.node_clock import Clock
-from capsize.cluster.agent.disks.base import Disk
+from capsize.cluster.agent.disks.base import FILE_TIME_LAG_S, Disk
 from capsize.cluster.agent.disks.ext4 import Ext4Disk
 from capsize.cluster.agent.disks.fuse import FuseDisk
 from capsize.cluster.agent.files import Files, empty
@@ -40,8 +40,6 @@ if TYPE_CHECKING:
 KILLED_WITHIN_S = 2.5
 """How long a kill waits for a file to be renamed."""
 PACKED_WITHIN_S = 20.0
-FILE_TIME_LAG_S = 0.02
-"""The times of files come from a coarse clock."""
 
 
 class Agent:

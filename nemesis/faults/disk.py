@@ -1,11 +1,13 @@
 """Faults of disks: writes that block, are slow, fail or find no space, and the loss of power.
 
-Only one fault at a time may hold a disk; a second one is skipped.
+Only one fault at a time may hold a disk; a second one is skipped. A fault lands only if its nodes have written to their
+disks: otherwise it cannot touch their data.
 """
 
 from __future__ import annotations
 
 import random
+from abc import abstractmethod
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Any, ClassVar
@@ -13,6 +15,7 @@ from typing import Any, ClassVar
 from capsize.cluster.agent.results import DiskProbe, PowerCut
 from capsize.cluster.node import Node
 from capsize.errors import UsageError
+from capsize.history.cluster.unused_disks import unused_detail
 from capsize.nemesis.active import STATES, ActiveFaults, Errors, State
 from capsize.nemesis.fault import Fault, Plan, Probe, Situation, Skip, StateFault, preset, probe_each
 from capsize.nemesis.faults.process import probe_gone, probe_running, reboot_if_down
@@ -36,6 +39,23 @@ class PowerNotes:
     """Node -> its last loss of power."""
 
     cuts: dict[str, PowerCut] = field(default_factory=dict[str, PowerCut])
+
+
+@dataclass
+class DiskUsers:
+    """The nodes that are known to write to their data disks."""
+
+    names: set[str] = field(default_factory=set[str])
+
+    def find(self, names: Sequence[str], active: ActiveFaults) -> None:
+        """Ask these nodes, unless one of them is known."""
+
+        def ask(name: str) -> None:
+            if not active.asks or active.admin.has_used_disk(name):
+                self.names.add(name)
+
+        if self.names.isdisjoint(names):
+            active.on_each(names, ask)
 
 
 def _drain(active: ActiveFaults, node: Node) -> None:
@@ -91,8 +111,22 @@ class DiskFault(StateFault):
             if not free:
                 busy = active.busy_disk(plan.targets[0])
                 return Skip(f"another fault already holds the disk of {', '.join(plan.targets)} ({busy})", passing=True)
+            users = active.notes(DiskUsers)
+            users.find(free, active)  # now, because the disks may not answer during the fault
+            users.find(active.names, active)
             return Plan(free)
         return plan
+
+    def probe(self, plan: Plan, active: ActiveFaults) -> Probe:
+        probe, users = self.probe_disks(plan, active), active.notes(DiskUsers)
+        users.find(plan.targets, active)
+        if users.names.isdisjoint(plan.targets):
+            return Probe(False, {**probe.seen, **unused_detail(plan.targets, is_cluster=not users.names)})
+        return probe
+
+    @abstractmethod
+    def probe_disks(self, plan: Plan, active: ActiveFaults) -> Probe:
+        """Check from outside whether the disks have the fault."""
 
     def heal_probe(self, plan: Plan, active: ActiveFaults) -> Probe:
         free = tuple(name for name in plan.targets if not active.busy_disk(name))
@@ -115,7 +149,7 @@ class PauseDisk(DiskFault):
     hits = ("leader", "leader", "follower", "one")
     phase = 0.67
 
-    def probe(self, plan: Plan, active: ActiveFaults) -> Probe:
+    def probe_disks(self, plan: Plan, active: ActiveFaults) -> Probe:
         return _writes(plan.targets, active, lambda met: met.outcome == "stalled", within_s=0.0)
 
 
@@ -140,7 +174,7 @@ class SlowDisk(DiskFault):
         how = self.stall_ms, self.run_ms, self.operations
         return active.hold(self.state, number, plan.targets, lambda node: node.disk.slow(*how))
 
-    def probe(self, plan: Plan, active: ActiveFaults) -> Probe:
+    def probe_disks(self, plan: Plan, active: ActiveFaults) -> Probe:
         # One write alone may hit the time in which the disk works.
         return _writes(plan.targets, active, _crawls, within_s=0.5)
 
@@ -195,7 +229,7 @@ class FailFsync(DiskFault):
     def inject(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
         return active.hold(self.state, number, plan.targets, lambda node: node.disk.fail_fsyncs(1, self.files))
 
-    def probe(self, plan: Plan, active: ActiveFaults) -> Probe:
+    def probe_disks(self, plan: Plan, active: ActiveFaults) -> Probe:
         def failed(name: str) -> tuple[bool, Any]:
             count = active.node(name).disk.failed_fsyncs()
             return count > 0, {"failed": count}
@@ -229,7 +263,7 @@ class FailOperation(DiskFault):
     def inject(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
         return active.hold(self.state, number, plan.targets, lambda node: node.disk.fail_operation(self.operation))
 
-    def probe(self, plan: Plan, active: ActiveFaults) -> Probe:
+    def probe_disks(self, plan: Plan, active: ActiveFaults) -> Probe:
         def failed(name: str) -> tuple[bool, Any]:
             operation = active.node(name).disk.failed_operation()
             return operation is not None, {"failed": operation}
@@ -249,7 +283,7 @@ class FullDisk(DiskFault):
     hits = ("leader", "one")
     phase = 0.77
 
-    def probe(self, plan: Plan, active: ActiveFaults) -> Probe:
+    def probe_disks(self, plan: Plan, active: ActiveFaults) -> Probe:
         return _writes(plan.targets, active, lambda met: met.outcome == "failed" and "space" in met.error)
 
 
@@ -266,7 +300,7 @@ class DeadDisk(DiskFault):
     hits = ("leader", "one")
     phase = 0.82
 
-    def probe(self, plan: Plan, active: ActiveFaults) -> Probe:
+    def probe_disks(self, plan: Plan, active: ActiveFaults) -> Probe:
         return _writes(plan.targets, active, lambda met: met.outcome == "failed")
 
 
@@ -284,7 +318,7 @@ class PowerLoss(DiskFault):
     hits: ClassVar[tuple[Target, ...]] = ("leader", "one", "minority", "majority", "all", "all")
     phase = 0.15
 
-    def probe(self, plan: Plan, active: ActiveFaults) -> Probe:
+    def probe_disks(self, plan: Plan, active: ActiveFaults) -> Probe:
         gone = probe_gone(plan.targets, active)
         cuts = {name: active.notes(PowerNotes).cuts.get(name, PowerCut(())) for name in plan.targets}
         cut = all({"disk-cut", "killed", "unmounted"} <= set(met.steps) for met in cuts.values())

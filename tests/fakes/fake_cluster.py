@@ -232,6 +232,9 @@ class FakeNode:
     def settle(self) -> None:
         self._order("settle")
 
+    def was_written(self, within_s: float) -> bool:
+        return True
+
     def failed_fsyncs(self) -> int:
         return 1
 

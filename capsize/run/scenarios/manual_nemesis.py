@@ -95,7 +95,7 @@ class InjectedFault:
         """Return why it did not land or was not healed, from the recorded phases."""
         for phase in ("error", "skip", "heal-probe", "probe"):
             detail = self.phases.get(phase, {}).get("detail")
-            if isinstance(detail, dict):
+            if isinstance(detail, dict) and not (phase == "heal-probe" and self.phases[phase].get("landed")):
                 reason = detail.get("reason") or detail.get("error")
                 return str(reason) if reason else f"the probe saw {detail}"
         return "no answer in time"

@@ -1,5 +1,5 @@
 """The node's data folder, and what every kind of disk can do to it."""
-# ruff: noqa: PTH118 (paths are strings here)
+# ruff: noqa: PTH118, PTH120 (paths are strings here)
 
 from __future__ import annotations
 
@@ -19,6 +19,8 @@ from capsize.cluster.agent.results import DiskProbe, HeldOperation, PowerCut, Re
 UNMOUNTED_WITHIN_S = 5.0
 STOPPED_WITHIN_S = 3.0
 """A thread stops when it leaves its system call; an fsync on a busy disk takes time."""
+FILE_TIME_LAG_S = 0.02
+"""The times of files come from a coarse clock."""
 NO_DISK = "no data disk is mounted on this node"
 
 
@@ -35,6 +37,8 @@ class Disk:
         self.slowed = False
         self.holds = False
         self.dead = False
+        self.uploads: set[str] = set()
+        """The files that capsize has written."""
         self.probes: list[subprocess.Popen[bytes]] = []
         self.process: subprocess.Popen[bytes] | None = None
         """The process that serves the file system, if it is ours (FUSE)."""
@@ -247,7 +251,23 @@ class Disk:
             if not self.system.state().alive:
                 self.settle(began_ns)
         elif os.path.normpath(path).startswith(self.mount_point):
+            self.uploads.add(os.path.normpath(path))
             self.settle(began_ns)
+
+    @request(repeatable=True)
+    def was_written(self, within_s: float) -> bool:
+        """Probe: return whether the system has changed a file in the last `within_s` seconds."""
+        changed = {path for path, age_s in self.file_ages_s().items() if age_s < within_s + FILE_TIME_LAG_S}
+        return any(os.path.dirname(path) != self.mount_point for path in changed - self.uploads)  # not capsize's probes
+
+    def file_ages_s(self) -> dict[str, float]:
+        """Return for each file on the disk how long ago it last changed."""
+        ages_s: dict[str, float] = {}
+        for folder, _, names in os.walk(self.mount_point):
+            for path in (os.path.join(folder, name) for name in names):
+                with contextlib.suppress(OSError):
+                    ages_s[path] = time.time() - os.lstat(path).st_ctime
+        return ages_s
 
     def appended_files(self) -> list[str] | None:
         """Return the paths of the files that the system extends like a log; None if the disk does not see writes."""

@@ -268,5 +268,9 @@ class FuseDisk(Disk):
         if self.mounted and not self.dead:
             self.file_system.flush(since_ns)
 
+    def file_ages_s(self) -> dict[str, float]:
+        """Ask the file system itself: at a crash point, it would not answer a system call."""
+        return {os.path.join(self.mount_point, path): age_s for path, age_s in self.file_system.file_ages_s().items()}
+
     def appended_files(self) -> list[str]:
         return [os.path.join(self.mount_point, path) for path in self.file_system.appended_files()]

@@ -10,6 +10,7 @@ from mentions import mentions, mentions_only
 from capsize.checker.budget import Budget
 from capsize.checker.cluster.health import Health, lack_of_evidence, longest_gap_s
 from capsize.checker.models import MODELS
+from capsize.history.cluster.unused_disks import unused_detail
 from capsize.history.columns import History
 from capsize.history.verdict import Axis, Verdict, merge
 from capsize.report.text import render
@@ -473,3 +474,26 @@ def test_a_missing_final_read_gets_only_advice_that_the_history_supports(lines, 
     (reason,) = verdict.axes[Axis.COVERAGE].because
     assert said in reason
     assert unsaid not in reason
+
+
+def on_unused_disks(kind: str, **more: Any) -> list[Event]:
+    detail = unused_detail(["n1"], is_cluster=True)
+    return [
+        fault(kind, "intend", 4.2, id=2, **more),
+        fault(kind, "probe", 4.3, id=2, landed=False, detail=detail, **more),
+    ]
+
+
+@pytest.mark.parametrize(
+    ("lines", "settings", "expected"),
+    [
+        (on_unused_disks("power-loss", within=7), {"is_durable": True, "are_default": True}, "unknown"),
+        (on_unused_disks("pause-disk"), {}, "unknown"),
+        (on_unused_disks("pause-disk"), {"are_default": True}, True),
+    ],
+)
+def test_only_a_server_that_promises_nothing_may_leave_its_disks_unused(lines, settings, expected):
+    history = History.from_events([*LOAD, *LANDED, *lines, *FINAL, *DONE])
+    finding = Health(["kill-leader"], ["n1", "n2"], **settings).check(history, Budget()).axes[Axis.COVERAGE]
+    assert finding.valid == expected
+    assert ("{data}" in "".join(finding.because)) is (expected == "unknown")
