@@ -198,6 +198,8 @@ def _same(value: Any, other: Any) -> bool:
     """Return whether two JSON values are equal: 1 equals 1.0, but not true."""
     if isinstance(value, list) and isinstance(other, list):
         return len(value) == len(other) and all(map(_same, value, other))  # pyright: ignore[reportUnknownArgumentType]
+    if isinstance(value, dict) and isinstance(other, dict):
+        return value == other and all(_same(value[name], other[name]) for name in value)  # pyright: ignore[reportUnknownArgumentType, reportUnknownVariableType]
     return value == other and isinstance(value, bool) == isinstance(other, bool)
 
 

@@ -8,7 +8,7 @@ from pathlib import Path
 from capsize.api.arguments import AnyPath
 from capsize.api.result import Result
 from capsize.errors import StoreError
-from capsize.history.formats import read_history
+from capsize.history.formats.jsonl import load_history
 from capsize.history.operation import Operation
 from capsize.history.store import HISTORY, REPORT, run_folder
 from capsize.history.verdict import Verdict
@@ -32,7 +32,7 @@ class Run(Result):
 
     def operations(self) -> list[Operation]:
         """Read the clients' operations from the history. Each has `f`, `key`, `value`, `outcome` and `result`."""
-        return list(read_history(self.folder / HISTORY))
+        return list(load_history(self.folder / HISTORY, strict=False))
 
 
 def open_run(path: AnyPath = "store/latest") -> Run:

@@ -8,7 +8,6 @@ from pathlib import Path
 
 from capsize.checker.budget import Budget
 from capsize.cluster.cluster import Cluster
-from capsize.cluster.node import Node
 from capsize.config import RunConfig
 from capsize.history import load_history
 from capsize.history.columns import History
@@ -72,11 +71,6 @@ class ClusterUnderTest(Session):
     def cluster(self) -> Cluster:
         """The cluster itself. Actions through it are not recorded."""
         return self.session.cluster
-
-    def followers(self) -> tuple[Node, ...]:
-        """Return all nodes but the current leader."""
-        leader = self.leader()
-        return tuple(node for node in self.nodes if node is not leader)
 
     # -- life cycle ----------------------------------------------------------------------------------------------
     def open(self, open_place: ClusterFactory = create_cluster) -> None:

@@ -128,6 +128,7 @@ def pytest_runtest_call(item: pytest.Item) -> Generator[None, object, object]:
     try:
         result = yield
         if (cluster := item.stash.get(CLUSTER, None)) is not None:
+            cluster.await_calls_beside()
             cluster.raise_unnoticed()
     except BaseException as error:
         cluster = item.stash.get(CLUSTER, None)

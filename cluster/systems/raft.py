@@ -22,7 +22,7 @@ from capsize.cluster.node import Command, Node
 from capsize.cluster.system import NodeStatus, RareState, System, choice, number
 from capsize.config import parse_options
 from capsize.errors import AdapterError, DefiniteError, UsageError, no_such
-from capsize.history.operation import Invocation, Reply, freeze
+from capsize.history.operation import Invocation, Reply, freeze, thaw
 from capsize.raft import quirks
 from capsize.raft.runtime.client import NotDone, RaftClient, Unknown
 from capsize.raft.runtime.recovery import FORCE_ALONE, RESTORE
@@ -399,7 +399,7 @@ class ReferenceClient(Client):
         else:
             self.client.client_id, seq = f"p{self.process}.{op.request_id.client:x}", op.request_id.seq
         try:
-            result, meta = self.client.invoke(op.f, op.key, op.value, seq=seq)
+            result, meta = self.client.invoke(op.f, op.key, _argument(op), seq=seq)
         except NotDone as error:
             raise DefiniteError(str(error)) from error
         except (Unknown, OSError) as error:  # a timeout is an OSError, too
@@ -414,7 +414,7 @@ class ReferenceClient(Client):
         for address in self.others:
             client = RaftClient(address, client_id=self.client.client_id, timeout_s=self.client.timeout_s)
             try:
-                return client.invoke(op.f, op.key, op.value, seq=seq)
+                return client.invoke(op.f, op.key, _argument(op), seq=seq)
             except (NotDone, Unknown, OSError):
                 continue
             finally:
@@ -423,3 +423,8 @@ class ReferenceClient(Client):
 
     def close(self) -> None:
         self.client.close()
+
+
+def _argument(op: Invocation) -> Any:
+    """Return the value of a request. The server stores a dict as an object, so that it comes back as one."""
+    return thaw(op.value) if op.f in ("write", "put", "cas") else op.value

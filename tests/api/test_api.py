@@ -125,6 +125,10 @@ def test_a_simulated_failure_is_stored_and_opens_again(capfd):
     assert run.folder == simulation.stored.absolute()
     assert simulation.anomalies[run.verdict.anomalies[0].name] == (run.seed,)
     assert any(operation.outcome == "ok" for operation in run.operations())
+    operations = run.operations()
+    with (run.folder / "history.jsonl").open("a") as history:
+        history.write('{"index": 99')  # as a killed run leaves it
+    assert run.operations() == operations
     assert capfd.readouterr() == ("", "")
     (run.folder / "verdict.json").unlink()
     with pytest.raises(StoreError, match="no verdict"):

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 from again import expect_same_verdict
-from fake_cluster import World, cluster_of
+from fake_cluster import FakeNode, World, cluster_of
 
 from capsize.analysis.analyze import check_stored_run
 from capsize.cluster.agent.polling import attempts
@@ -20,7 +20,7 @@ from capsize.history.operation import Invocation
 from capsize.history.verdict import Axis
 from capsize.nemesis.schedule import parse
 from capsize.run.plan.planner import CreatedCluster, RunPlan, plan_run
-from capsize.testing import ClusterUnderTest
+from capsize.testing import ClusterUnderTest, NotLanded
 
 pytestmark = pytest.mark.realtime
 
@@ -112,6 +112,7 @@ def test_a_result_equals_what_was_written_and_its_frozen_form(cluster: ClusterUn
     assert result == [1, {"a": [2]}]
     assert result in {(1, (("a", (2,)),))}
     assert result != [1, {"a": [3]}]
+    assert isinstance(result[1], dict)
 
 
 def test_the_end_of_a_test_raises_only_those_errors_of_beside_that_it_has_not_seen(cluster: ClusterUnderTest) -> None:
@@ -122,3 +123,39 @@ def test_the_end_of_a_test_raises_only_those_errors_of_beside_that_it_has_not_se
     with pytest.raises(pytest.fail.Exception, match="unseen"):
         cluster.raise_unnoticed()
     cluster.raise_unnoticed()
+
+
+def test_the_end_of_a_test_waits_for_a_late_error_of_beside(cluster: ClusterUnderTest) -> None:
+    def fail_after_the_heal() -> None:
+        cluster.until(lambda: not cluster.nemesis.active, 60)
+        cluster.sleep(0.1)
+        pytest.fail("late")
+
+    cluster.nemesis.strike("kill", on="n2")
+    cluster.beside(fail_after_the_heal)
+    with pytest.raises(pytest.fail.Exception, match="late"):
+        cluster.await_calls_beside()
+
+
+def test_the_end_of_a_run_fails_neither_a_request_nor_an_expectation(cluster: ClusterUnderTest) -> None:
+    client = cluster.client("n2")
+    cluster.nemesis.strike("kill", on="n2")
+    cluster.waiter.cancel()
+    with pytest.raises(NotLanded, match="ended"):
+        client.read("x", within_s=60)
+    with pytest.raises(NotLanded, match="ended"):
+        cluster.expect(False, "x was not back")
+    assert "x was not back" not in cluster.history.path.read_text()
+
+
+def test_an_index_gives_one_object(cluster: ClusterUnderTest) -> None:
+    objects = cluster.objects(3)
+    assert (objects[0].keys, objects[-1].keys) == (objects.keys[:1], objects.keys[2:])
+
+
+def test_a_disk_fault_does_not_land_on_a_node_that_never_wrote(cluster: ClusterUnderTest, monkeypatch) -> None:
+    monkeypatch.setattr(FakeNode, "was_written", lambda node, within_s: node.name == "n1")
+    with cluster.nemesis("power-loss", on="n1"):
+        pass
+    with pytest.raises(NotLanded, match="n2 wrote nothing to its data disk"):
+        cluster.nemesis.strike("power-loss", on="n2")

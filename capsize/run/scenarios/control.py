@@ -8,7 +8,6 @@ from contextlib import AbstractContextManager
 from typing import Any, Literal, TypeVar
 
 from capsize.checker.liveness.duty import Duty
-from capsize.cluster.client import in_background
 from capsize.cluster.cluster import leading
 from capsize.cluster.node import Node
 from capsize.cluster.system import NodeStatus
@@ -26,6 +25,7 @@ from capsize.run.liveness.last_requests import LastRequests
 from capsize.run.phases.teardown import is_running
 from capsize.run.plan.planner import explain_unavailable
 from capsize.run.scenarios.blocks import Blocks, block
+from capsize.run.scenarios.calls_beside import CallsBeside
 from capsize.run.scenarios.manual_nemesis import PREPARED, InjectedFault, ManualNemesis, NotLanded
 from capsize.run.scenarios.recording import HiddenBySnapshot, Recording, WantsSnapshots
 from capsize.text.joining import joined
@@ -46,6 +46,8 @@ In some systems, a follower reaches the index of a new leader only when another 
 """
 ENTRY_S = 0.4
 """How long to wait for such an entry. With an even number of voters a cut can keep it from committing."""
+BESIDE_S = 30.0
+"""How long a call of `beside` may outlast its scenario, after the time that the cluster gets to recover."""
 MAX_LANES = 64
 """The most requests that may be open on one node."""
 
@@ -56,23 +58,6 @@ class NoLeader(NotLanded, AdapterError):
 
 class LeftBehind(NotLanded):
     """A node has not caught up within the limit of the liveness check, although no fault was active."""
-
-
-class _Beside(Future[T]):
-    """Takes its error off a list once the caller has seen it."""
-
-    def __init__(self, unnoticed: list[BaseException]) -> None:
-        super().__init__()
-        self._unnoticed = unnoticed
-
-    def exception(self, timeout: float | None = None) -> BaseException | None:
-        if (error := super().exception(timeout)) in self._unnoticed:
-            self._unnoticed.remove(error)
-        return error
-
-    def result(self, timeout: float | None = None) -> T:
-        self.exception(timeout)
-        return super().result()
 
 
 class ClusterControl:
@@ -103,7 +88,7 @@ class ClusterControl:
         self._leader: Node | None = None
         self._listed_learners: tuple[str, ...] = ()
         self._obstacles: dict[str, str] = {}
-        self._errors_beside: list[BaseException] = []
+        self._calls_beside = CallsBeside()
 
     def connect(self) -> None:
         """Create the session's nemesis and clients; call it once the cluster runs."""
@@ -347,27 +332,26 @@ class ClusterControl:
 
     def beside(self, call: Callable[[], T]) -> Future[T]:
         """Run `call` in another thread, for example to send requests that will block on a node."""
-        future: _Beside[T] = _Beside(self._errors_beside)
+        return self._calls_beside.start(call, lambda: self.waiter.wake())
 
-        def guarded() -> None:
-            try:
-                future.set_result(call())
-            except BaseException as error:  # pytest's failures are no Exception
-                if not isinstance(error, NotLanded | Refused):
-                    self._errors_beside.append(error)
-                future.set_exception(error)
-            finally:
-                self.waiter.wake()
+    def await_calls_beside(self) -> None:
+        """Wait for the calls of `beside` that still run, so that no late error is lost. Raises NotLanded if one hangs.
 
-        in_background("beside", guarded)
-        return future
+        It heals all faults first, because a call may wait for that.
+        """
+        __tracebackhide__ = True
+        calls, limit_s = self._calls_beside, self.run.probes.limits.cluster_s + BESIDE_S
+        if not calls.have_ended():
+            self.nemesis.heal()
+            has_ended = self.until(calls.have_ended, limit_s, "a call beside a scenario")
+            calls.raise_unseen()
+            self.require(has_ended, f"a call of beside still ran {limit_s:g} s after the end, so its result is unknown")
 
     def raise_unnoticed(self) -> None:
         """Raise what the end of a scenario or test would hide: an error of `beside`, or a missing `with`."""
         __tracebackhide__ = True
         self.blocks.check(is_over=True)
-        if self._errors_beside:
-            raise self._errors_beside.pop(0)
+        self._calls_beside.raise_unseen()
 
     # -- requests ----------------------------------------------------------------------------------------------------
     def send(self, op: Invocation, via: Nodes | None = None) -> Answer:

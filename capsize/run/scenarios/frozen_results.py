@@ -1,7 +1,4 @@
-"""The results that a test's client returns: the history's tuples, which also behave like the lists and dicts they mean.
-
-Tests that were written for the tuples keep working, and so does a comparison with what the test has written.
-"""
+"""The results that a test's client returns: they equal what the test has written, and its frozen form."""
 
 from __future__ import annotations
 
@@ -30,30 +27,22 @@ class FrozenList(tuple[Any, ...]):
         return not self == other
 
 
-class FrozenObject(Unordered):
-    """Sorted pairs that equal the dict with these entries, and give a value for its name."""
+class FrozenObject(dict[str, Any]):
+    """A dict that equals its sorted pairs, and has their hash."""
 
     __slots__ = ()
-    __hash__ = tuple.__hash__
+
+    def __hash__(self) -> int:  # type: ignore[override]
+        return hash(freeze(self))
 
     def __eq__(self, other: object) -> bool:
-        return not isinstance(other, list) and _equals(self, other)
+        return not isinstance(other, list) and _equals(tuple(self.items()), other)
 
     def __ne__(self, other: object) -> bool:
         return not self == other
 
-    def __getitem__(self, index: Any) -> Any:
-        return dict(iter(self))[index] if isinstance(index, str) else super().__getitem__(index)
 
-    def __contains__(self, item: object) -> bool:
-        return item in dict(iter(self)) if isinstance(item, str) else super().__contains__(item)
-
-    def get(self, name: str, default: Any = None) -> Any:
-        """Return the value for a name, like a dict."""
-        return dict(iter(self)).get(name, default)
-
-
-def comparable(value: Value) -> Value:
+def comparable(value: Value) -> Any:
     """Return a frozen value that equals its plain form, too.
 
     >>> result = comparable(freeze({"sizes": [1, 2]}))

@@ -22,7 +22,7 @@ Via = Nodes | None
 
 
 class Objects:
-    """`objects[:4]` are the first four. Methods that send requests return the number of those that succeeded."""
+    """`objects[0]` is the first, `objects[:4]` the first four. Methods return how many requests succeeded."""
 
     def __init__(self, session: ClusterControl, source: ObjectSource, keys: Sequence[int], answers: Answers) -> None:
         self.keys = list(keys)
@@ -34,8 +34,9 @@ class Objects:
     def __iter__(self) -> Iterator[Objects]:
         return (Objects(self._session, self._source, [key], self._answers) for key in self.keys)
 
-    def __getitem__(self, part: slice) -> Objects:
-        return Objects(self._session, self._source, self.keys[part] or self.keys[:1], self._answers)
+    def __getitem__(self, part: int | slice) -> Objects:
+        keys = self.keys[part] or self.keys[:1] if isinstance(part, slice) else [self.keys[part]]
+        return Objects(self._session, self._source, keys, self._answers)
 
     def fill(self, via: Via = None) -> Objects:
         """Send 5 varied commands to each object, or up to 30 for a class, and return the objects."""

@@ -11,6 +11,7 @@ from capsize.errors import no_such
 from capsize.history.operation import Invocation, Outcome, Value, freeze, thaw
 from capsize.run.clients.worker import Worker
 from capsize.run.scenarios.frozen_results import comparable
+from capsize.run.scenarios.manual_nemesis import NotLanded
 from capsize.supervisor import SupervisedThread
 from capsize.waiter import Waiter
 from capsize.workloads import Workload
@@ -42,7 +43,7 @@ class RecordedClient:
     """One logical process, pinned to a node. It runs one operation at a time; other threads wait.
 
     It accepts only operations that the workload's model can check, or any operation if there is no model.
-    With `is_plain` its results are lists and dicts, and otherwise tuples that equal these.
+    With `is_plain` its results are lists and dicts, and otherwise hashable values that equal these.
     """
 
     def __init__(self, worker: Worker, workload: Workload, waiter: Waiter, *, is_plain: bool = False) -> None:
@@ -83,7 +84,8 @@ class RecordedClient:
     def ask(self, f: str, key: Value = None, value: object = None, *, within_s: float = 0.0) -> Value:
         """Run an operation and return its result; repeat it until it succeeds, for at most `within_s` seconds.
 
-        Each attempt is an operation of its own. Raises NotDone or NotKnown with the outcome of the last attempt.
+        Each attempt is an operation of its own. Raises NotDone or NotKnown with the outcome of the last attempt, and
+        NotLanded if the run ends first.
         """
         __tracebackhide__ = True
         deadline = self._waiter.now_s() + within_s
@@ -91,7 +93,10 @@ class RecordedClient:
             answer = self.invoke(f, key, value)
             if answer.outcome == "ok":
                 return answer.result
-            if self._waiter.now_s() >= deadline or not self._waiter.sleep(RETRY_S, "a node that serves"):
+            is_late = self._waiter.now_s() >= deadline
+            if not self._waiter.sleep(0.0 if is_late else RETRY_S, "a node that serves"):
+                raise NotLanded("the run ended first")
+            if is_late:
                 operation = f"{f} of {key!r} on {self.node}"
                 raise (NotDone if answer.outcome == "fail" else NotKnown)(f"{operation}: {answer.error}")
 

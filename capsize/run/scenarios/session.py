@@ -30,6 +30,7 @@ from capsize.run.cluster_run import ClusterRun
 from capsize.run.plan.scenarios import name_in
 from capsize.run.scenarios import crash_points, races
 from capsize.run.scenarios.blocks import block, calling_line
+from capsize.run.scenarios.calls_beside import CallsBeside
 from capsize.run.scenarios.compaction import Compaction
 from capsize.run.scenarios.control import ClusterControl, Nodes
 from capsize.run.scenarios.crash_points import ArmedFault
@@ -98,7 +99,7 @@ class Session(ClusterControl):
 
         Then raise what the scenario itself may never notice, such as an exception in a call of `beside`.
         """
-        self._errors_beside.clear()
+        self._calls_beside = CallsBeside()
         self._scenario, self._within, self.waiter, self._kind = scenario, number, waiter, kind
         self._lacking, self._known_points, self._hit_points = [], [], []
         self.nemesis = ManualNemesis(self.run, number, waiter, record, None if kind is None else self._why_forbidden)
@@ -107,8 +108,11 @@ class Session(ClusterControl):
             scenario.seen = {}
         try:
             yield
+            if kind is not None and kind.function is not None:  # capsize's own leave requests open on purpose
+                self.await_calls_beside()
         except NotLanded:
             self.blocks.check(is_over=False)  # a missing fault may be the reason
+            self._calls_beside.raise_unseen()
             raise
         finally:
             self.nemesis.close()
@@ -160,6 +164,12 @@ class Session(ClusterControl):
         node = self.subject or self.rng.choice(serving or followers)
         self.caught_up(node)
         return node
+
+    def followers(self) -> tuple[Node, ...]:
+        """Return all nodes but the current leader."""
+        __tracebackhide__ = True
+        leader = self.leader()
+        return tuple(node for node in self.nodes if node is not leader)
 
     def subject_leader(self) -> Node:
         """Return the leader, after all voters have caught up. If the step has a target, make that the leader first."""
@@ -385,6 +395,7 @@ class Session(ClusterControl):
         if callable(condition):
             raise UsageError("expect got a function, which is always true; call it, or pass it to until first")
         if not condition:
+            self.require(not self.waiter.is_cancelled, "the run ended first")  # that may be why it is false
             file, line = calling_line()
             value = {"file": file, "line": line, "message": str(message), "within": self._within}
             self.run.recorder.nemesis(EXPECTATION, value)

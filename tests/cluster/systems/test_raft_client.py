@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+import json
 from typing import Any
 
 import pytest
 
 from capsize.cluster.systems import raft
 from capsize.errors import DefiniteError
-from capsize.history.operation import Invocation
+from capsize.history.operation import Invocation, freeze
 from capsize.raft.runtime.client import NotDone, Unknown
+from capsize.raft.state_machine import StateMachine
 
 
 class Scripted:
@@ -76,3 +78,16 @@ def test_without_retries_nobody_else_is_asked():
     assert raft.ReferenceRaft().retries == 0
     assert raft.ReferenceRaft(retries="2").retries == 2
     assert raft.ReferenceRaft(weather="rough").network_conditions == raft.ROUGH_NETWORK
+
+
+def test_a_dict_is_stored_as_an_object_and_compared_with_its_types() -> None:
+    machine = StateMachine()
+
+    def execute(f: str, value: object) -> object:
+        sent = json.dumps(raft._argument(Invocation(f, "x", freeze(value))))
+        return machine.execute(f, "x", json.loads(sent)).value
+
+    execute("write", {"a": [True]})
+    assert machine.read("x") == {"a": [True]}
+    assert execute("cas", [{"a": [1]}, 2]) is False
+    assert execute("cas", [{"a": [True]}, 2]) is True
