@@ -1,4 +1,5 @@
-"""Leaders that kept refusing a query which had succeeded before, although its object had not changed.
+"""Leaders that kept refusing a query which had succeeded before, although its object had not changed; or all
+commands for an object that had taken some before.
 
 The node may be unable to read its own data. But its answer is unknown, so no anomaly is proved.
 """
@@ -21,8 +22,10 @@ def check_refusals(timeline: Timeline) -> list[Verdict]:
 
 def _reason(line: JsonObject) -> str:
     query = line.child("query")
+    before = "that query had succeeded since the last command for its key"
+    if line.get("is_command") is True:
+        before = "earlier commands for that key had succeeded"
     return (
         f"the leader {line.text('node')} refused {query.text('f')} of {query.get('key')!r} for "
-        f"{line.number('tried_s') or 0:g} s, although that query had succeeded since the last command for its key: "
-        f"{query.text('error')}"
+        f"{line.number('tried_s') or 0:g} s, although {before}: {query.text('error')}"
     )

@@ -1,12 +1,14 @@
-"""Knows which queries a leader owes an answer, and insists on them. `checker/cluster/refusals.py` checks the result.
+"""Knows which requests a leader owes an answer, and insists on them. `checker/cluster/refusals.py` checks the result.
 
 A server may rightly refuse a query, such as one about an object that does not exist. So a query is owed only if it has
-succeeded before, and nothing can have changed its object since.
+succeeded before, and nothing can have changed its object since. Some command is owed for each object that has taken
+one before: an application's refusal is an answer, and has the outcome `ok`.
 """
 
 from __future__ import annotations
 
 import threading
+from collections.abc import Callable
 
 from capsize.checker.cluster.refusals import REFUSED_QUERY
 from capsize.cluster.node import Node
@@ -27,6 +29,8 @@ class Answers:
         """For each key, the queries that have succeeded since its last command, and whether their last try failed."""
         self._unsure: set[str] = set()
         """The keys of commands that may still take effect."""
+        self._refused_command: dict[str, Invocation | None] = {}
+        """For each key that has taken a command, its last command if that failed."""
         self._errors: dict[Invocation, str] = {}
         self._lock = threading.Lock()
         self.has_reported = False
@@ -37,7 +41,11 @@ class Answers:
             if op.f in self._reads:
                 if error and op in self._has_failed.get(repr(op.key), ()):
                     self._errors[op] = error
-            elif outcome != "fail":
+            elif outcome == "fail":
+                if repr(op.key) in self._refused_command and not not_leader:
+                    self._refused_command[repr(op.key)], self._errors[op] = op, error
+            else:
+                self._refused_command[repr(op.key)] = None
                 self._has_failed.pop(repr(op.key), None)
                 if outcome == "info":
                     self._unsure.add(repr(op.key))
@@ -70,22 +78,44 @@ class Answers:
             return [op for op in queries if self._has_failed.get(repr(op.key), {}).get(op)]
 
     def insist(self, session: ClusterControl, leader: Node, queries: list[Invocation]) -> bool:
-        """Repeat the owed queries for as long as the liveness check allows; return False if one still fails.
+        """Repeat the owed queries for as long as the liveness check allows; return False if one still fails."""
 
-        That is recorded if the node has led all the time, and no fault was active.
-        """
+        def repeat(op: Invocation) -> bool:
+            self.note_query(op, outcome := session.send(op, leader).outcome)
+            return outcome == "ok"
+
+        return self._insist(session, leader, lambda: self.owed(queries), repeat)
+
+    def insist_on_commands(
+        self, session: ClusterControl, leader: Node, keys: list[int], send: Callable[[int], bool]
+    ) -> bool:
+        """Like `insist`, for the keys whose last command failed. `send` tries a new command for a key."""
+
+        def owed() -> list[Invocation]:
+            with self._lock:
+                return list(filter(None, (self._refused_command.get(repr(key)) for key in keys)))
+
+        return self._insist(session, leader, owed, lambda op: send(next(key for key in keys if key == op.key)))
+
+    def _insist(
+        self,
+        session: ClusterControl,
+        leader: Node,
+        find_owed: Callable[[], list[Invocation]],
+        try_again: Callable[[Invocation], bool],
+    ) -> bool:
+        """A request that keeps failing is recorded if the node has led all the time, and no fault was active."""
         began_s = session.waiter.now_s()
-        while owed := self.owed(queries):
+        while owed := find_owed():
             if self.has_reported or session.nemesis.active or session.leader() is not leader:
                 return False
             if (tried_s := session.waiter.now_s() - began_s) >= session.run.probes.limits.node_s:
                 self.has_reported = True
                 query = {"f": owed[0].f, "key": thaw(owed[0].key), "error": self._errors.get(owed[0], "")}
                 line = {"node": leader.name, "query": query, "queries": len(owed), "tried_s": round(tried_s, 1)}
-                session.run.recorder.nemesis(REFUSED_QUERY, line)
+                session.run.recorder.nemesis(REFUSED_QUERY, {**line, "is_command": owed[0].f not in self._reads})
                 return False
-            self.note_query(owed[0], outcome := session.send(owed[0], leader).outcome)
-            if outcome != "ok":
+            if not try_again(owed[0]):
                 session.append_entry(leader)  # some leaders answer only after a commit in their own term
                 session.sleep(RETRY_S)
         return True

@@ -76,8 +76,10 @@ class ClusterControl:
         """The file operations of the start and the first election, as far as no snapshot has shown them, too."""
         self.seen_operations: set[str] = set()
         """The file operations that the session has returned to a scenario."""
+        self.is_snapshot_sign: dict[str, bool] = {}
+        """For the file operations that looked like a snapshot: False if an idle node repeats it, else True."""
         self.has_hidden_snapshots = False
-        """Whether the server is known to take snapshots that neither its status nor the names of its files show."""
+        """Whether the server may take snapshots that neither its status nor the names of its files show."""
         self.left_behind: list[Node] = []
         """The nodes that the liveness check has waited for in vain."""
         self.elections_s: list[float] = []

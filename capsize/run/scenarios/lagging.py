@@ -41,6 +41,8 @@ class Gap:
     snapshot_indexes: frozenset[int]
     """The indexes that the leader's snapshot may have, and that the node would not choose for one of its own."""
     marks: LogMarks | None
+    is_compacted: bool = True
+    """Whether the leader has shown a snapshot. Without one, marks that are missing prove nothing."""
     is_interrupted: bool = False
     """Whether a fault may hit the node while it catches up. Its status then says little about what was on its way."""
 
@@ -65,7 +67,7 @@ class Lagging:
         last = progress_of(session.status(leader))
         self._fill(effort.entries - EARLIER_ENTRIES - MARKED_ENTRIES)
         marks = self._mark_entries(leader, node)
-        indexes = self._compact(leader, last, can_tell=marks is not None)
+        indexes = self._compact(leader, last)
         self._compaction.request(session.others(node, leader))  # the node's return may cause an election
         self._fill(LATER_ENTRIES)
         for other in session.others(node) if effort.restarts else ():
@@ -75,7 +77,7 @@ class Lagging:
         passed = {index for index in (*indexes, status.base_index) if index and index < (progress_of(status) or 0)}
         shared = {session.status(other).base_index for other in session.others(node, leader)}
         own = shared - indexes if self._compaction.has_hook else shared  # `node` may well choose the same on its own
-        self._gaps[node.name] = Gap(last, frozenset(passed - own), marks)
+        self._gaps[node.name] = Gap(last, frozenset(passed - own), marks, is_compacted=bool(indexes))
 
     def interrupt(self, node: Node) -> None:
         """Note that a crash, or a failed file operation, awaits the node."""
@@ -103,15 +105,11 @@ class Lagging:
                 witness.disk.record_writes(False)
         return LogMarks.of(*looks)
 
-    def _compact(self, leader: Node, last: int | None, *, can_tell: bool) -> set[int | None]:
-        """Let the leader drop the entries up to `last`; return the indexes that its snapshot may have."""
+    def _compact(self, leader: Node, last: int | None) -> set[int | None]:
+        """Let the leader drop the entries up to `last`; return the indexes that its snapshot may have, if one shows."""
         session, entries = self._session, 0
-        try:
-            self._compaction.snapshot(leader)
-        except NoSnapshot:
-            if not can_tell or session.status(leader).base_index is not None:
-                raise
-            return set()  # it may keep its snapshots inside its log, where only the marks show them
+        if self._compaction.snapshot(leader) is None:
+            return set()
         status = session.status(leader)
         while status.base_index is not None and last is not None and status.base_index <= last:
             if entries >= MAX_ENTRIES:
@@ -137,10 +135,9 @@ class Lagging:
         if appended is None:  # in many systems, a node's own snapshot raises base_index just as well
             is_received = base in gap.snapshot_indexes
         else:
-            is_received = bool(watch.operations())
+            is_received = gap.is_compacted and bool(watch.operations())
         if is_received:
             self._enough = self._effort
-            self._session.has_hidden_snapshots |= self._compaction.has_seen_none
         return is_received
 
     def _try_harder(self, node: Node) -> NoReturn:

@@ -59,28 +59,32 @@ class NodeWatch:
 
     def took_snapshot(self) -> bool | None:
         """Return whether it has written a snapshot, its own or a received one."""
-        if self.evidence() is not None:
-            return True
         if self._status.base_index is not None:
-            return False
+            return self.evidence() is not None
+        if signs := self.signs():
+            return True if any(map(self._session.is_snapshot_sign.get, signs)) else None
         may_be_hidden = self._session.has_hidden_snapshots or any(
             name.startswith(SWITCHES) and name in usual_operations(self._count()) for name in self.operations()
         )
         return False if self._session.has_disk and not may_be_hidden else None
 
     def evidence(self) -> dict[str, Any] | None:
-        """Return what shows that the node has written a snapshot; None if nothing does."""
-        before, status = self._status, self._session.status(self.node)
-        if before.base_index is not None:
+        """Return what suggests that the node has written a snapshot; None if nothing does."""
+        if (before := self._status).base_index is not None:
+            status = self._session.status(self.node)
             has_grown = (status.base_index or 0) > before.base_index
             return {"base_before": before.base_index, "base_after": status.base_index} if has_grown else None
-        signs = [name for name in self.snapshot_operations() if name.startswith(("create", *SWITCHES))]
-        return {"operations": signs} if signs else None
+        return {"operations": signs} if (signs := self.signs()) else None
+
+    def signs(self) -> list[str]:
+        """Return the operations with which the node has made, replaced or removed a file that may be a snapshot."""
+        return [name for name in self.snapshot_operations() if name.startswith(("create", *SWITCHES))]
 
     def snapshot_operations(self) -> list[str]:
-        """Return the file operations that may belong to a snapshot: not those of the log, and not those of a vote."""
+        """Return the file operations that may belong to a snapshot: none of the log, of a vote, or of an idle node."""
         counts, before, status = self._count(), self._status, self._session.status(self.node)
         left_out = usual_operations(counts) | {f"create {kind}" for kind in log_kinds(counts)}
+        left_out |= {name for name, is_sign in self._session.is_snapshot_sign.items() if not is_sign}
         if (before.term, before.leader, before.role) != (status.term, status.leader, status.role):
             left_out |= self._session.unrelated_operations
         return [name for name in counts - self._counts if name not in left_out]

@@ -224,7 +224,7 @@ class Session(ClusterControl):
         elif not self.nodes_of(node):
             raise UsageError("snapshot got no node")
         for each in self.nodes_of(node) if verify else ():
-            operations = self.compaction.snapshot(each)
+            operations = self.compaction.snapshot(each) or []
         return operations
 
     def provoke_snapshot(self, node: Nodes, until: Callable[[], object]) -> None:
@@ -433,7 +433,17 @@ class Session(ClusterControl):
                 self.require(self.leader() is not node, f"{node.name} refused a query that had succeeded before")
             elif self.leader() is node:
                 drained = objects.drain(node)
+                if not self._insist_on_commands(node, objects):
+                    self.require(self.leader() is not node, f"{node.name} refused the commands for an object")
+                    continue
                 answered += objects.query(node) if objects.queries() else drained
                 self.require(answered, f"{node.name} answered no query as the leader")
                 return
         raise NotLanded(f"{node.name} lost its leadership while it was asked")
+
+    def _insist_on_commands(self, leader: Node, objects: Objects) -> bool:
+        def send(key: int) -> bool:
+            index = objects.keys.index(key)
+            return objects[index : index + 1].change(leader) > 0
+
+        return self.requests.answers.insist_on_commands(self, leader, objects.keys, send)

@@ -138,8 +138,10 @@ class Steps:
         session, taken = self._session, list[str]()
         for node, watch in watches.items():
             try:
-                if not (taken and watch.evidence()):
-                    session.snapshot(node)
+                if not watch.can_tell:
+                    raise Refused("no snapshot would show: add base_index to the status, or use --disk fuse")
+                if not (taken and watch.evidence()) and session.compaction.snapshot(node) is None:
+                    raise NotLanded(session.compaction.why_none or f"{node.name} showed no snapshot")
                 taken.append(node.name)
             except (NotLanded, Refused):
                 if not taken:

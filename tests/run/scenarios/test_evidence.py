@@ -21,6 +21,7 @@ def watched(new, *, earlier=(), before=(), after=None, has_disk=True, hidden=Fal
     """Return the watch of a node that has made the operations `new`, and whose status went from before to after."""
     session, node = MagicMock(has_disk=has_disk, has_hidden_snapshots=hidden), MagicMock()
     session.unrelated_operations, session.seen_operations = set(VOTE), set()
+    session.is_snapshot_sign = {"rename snapshot.tmp": True, "create snapshot.*": True, "rename statistics": False}
     counts = Counter(APPENDS) + Counter(dict(earlier))
     node.name, node.disk.counts = "n2", lambda: dict(counts)
     session.status.return_value = NodeStatus("n2", "follower", **{"term": 1, **dict(before)})
@@ -34,6 +35,8 @@ SNAPSHOTS = {
     "only appends": (watched(APPENDS), False),
     "a renamed file": (watched({"rename snapshot.tmp": 1}), True),
     "a new file": (watched({"create snapshot.*": 1, "write snapshot.*": 1}), True),
+    "a file that an idle node replaces": (watched({"rename statistics": 1}), False),
+    "a file that a timer may have replaced": (watched({"rename unknown": 1}), None),
     "a new segment of the log": (watched({"create log": 1}), False),
     "a vote": (watched(VOTE, after={"term": 2}), False),
     "a file that is renamed for each commit": (watched({"rename state": 5}, earlier={"rename state": 50}), None),
@@ -68,9 +71,9 @@ def returned(monkeypatch):
     monkeypatch.setattr(lagging, "written_by", lambda node, kinds: {})
     judge = Lagging(MagicMock(has_hidden_snapshots=False), MagicMock(has_seen_none=False), MagicMock())
 
-    def has_received(*, appended, base_index=None, new=APPENDS):
+    def has_received(*, appended, base_index=None, new=APPENDS, is_compacted=True):
         marks = None if appended is None else MagicMock(**{"were_appended.return_value": appended})
-        judge._gaps["n2"] = Gap(10, frozenset({60}), marks)
+        judge._gaps["n2"] = Gap(10, frozenset({60}), marks, is_compacted)
         judge._session.status.return_value = NodeStatus("n2", base_index=base_index)
         return judge.has_received(watched(new))
 
@@ -80,6 +83,10 @@ def returned(monkeypatch):
 def test_a_node_that_has_not_appended_the_missed_entries_has_received_a_snapshot(returned):
     assert returned(appended=False)
     assert returned(appended=False, base_index=77)
+
+
+def test_missing_marks_prove_nothing_unless_the_leader_has_shown_a_snapshot(returned):
+    assert not returned(appended=False, is_compacted=False)  # its log may compress whole batches
 
 
 def test_a_node_that_has_written_nothing_has_shown_nothing(returned):

@@ -14,8 +14,8 @@ from capsize.run.scenarios.generated.stage import Stage
 
 APPEND_S = 0.15
 """Enough for a leader to append and send what its clients have sent, and too short for an election."""
-TAIL = {"one": 1, "few": 4, "large": 4, "hundreds": 60}
-"""By size, how many commands wait at a leader. Each needs a client of its own."""
+TAIL = {"one": (1, 1), "few": (2, 5), "large": (2, 5), "hundreds": (40, 60)}
+"""By size, the fewest and the most commands that wait at a leader. Each needs a client of its own."""
 LATE_ELECTIONS = (1.2, 0.6, 0.3, 0.15)
 """The delays of `late`. A leader gets the longest one with which it does not step down."""
 SLOW_SYNC_ELECTIONS = 0.5
@@ -25,10 +25,14 @@ STATE_SYNC_S = 0.3
 """How long a server may take to sync its state after a command."""
 
 
+def _tail_length(stage: Stage) -> int:
+    return len(stage.objects) if stage.is_tail_longer else stage.session.rng.randint(*TAIL[stage.parts.size])
+
+
 def _send_tail(stage: Stage) -> None:
     if stage.was_leader:
-        count = TAIL[stage.parts.size]
-        stage.tail = stage.objects[:count] if count < len(stage.objects) else stage.session.objects(count)
+        count = _tail_length(stage)
+        stage.tail = stage.objects[:count] if count <= len(stage.objects) else stage.session.objects(count)
         stage.commands = stage.tail.submit(stage.node)
         stage.session.sleep(APPEND_S)
 
@@ -73,7 +77,7 @@ def deaf(stage: Stage) -> Generator[None, None, None]:
 @contextlib.contextmanager
 def killed(stage: Stage) -> Generator[None, None, None]:
     if stage.was_leader:
-        stage.commands = stage.objects[: TAIL[stage.parts.size]].submit(stage.node)
+        stage.commands = stage.objects[: _tail_length(stage)].submit(stage.node)
     with stage.session.nemesis("kill", on=stage.node):
         yield
 

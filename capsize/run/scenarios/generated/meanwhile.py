@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 
+from capsize.errors import Refused
 from capsize.run.scenarios.generated.stage import Stage
 
 HUNDREDS = 200
@@ -22,7 +23,7 @@ def commands(stage: Stage) -> None:
 
 
 def election(stage: Stage) -> None:
-    """The leader restarts, which needs no further voter. Commands come before and after it."""
+    """The leader restarts, which needs no further voter. Commands come before it, and mostly after it."""
     session = stage.session
     commands(stage)
     old = stage.leader()
@@ -34,7 +35,8 @@ def election(stage: Stage) -> None:
     new = stage.leader()
     if new is old and (term is None or session.status(new).term is None):
         session.lacks("term")
-    session.require(stage.changed.change(new), f"no command succeeded after the election of {new.name}")
+    if session.rng.random() < 2 / 3:  # otherwise the last entry is the first one of its term
+        session.require(stage.changed.change(new), f"no command succeeded after the election of {new.name}")
 
 
 def snapshot(stage: Stage) -> None:
@@ -58,7 +60,14 @@ def rare(stage: Stage) -> None:
 
 def emptying(stage: Stage) -> None:
     via = stage.via or stage.leader()
-    _send(stage, lambda: stage.changed.remove(via) + stage.changed[1::2].drain(via))
+
+    def empty() -> int:
+        removed, drained = stage.changed.remove(via), stage.changed[1::2].drain(via)
+        if drained and not removed:
+            raise Refused("the server accepts no command of this workload that removes anything")
+        return removed
+
+    _send(stage, empty)
 
 
 MEANWHILE: Mapping[str, Callable[[Stage], None]] = {

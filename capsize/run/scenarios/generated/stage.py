@@ -21,6 +21,8 @@ class Stage:
     node: Node
     objects: Objects
     was_leader: bool
+    is_tail_longer: bool = False
+    """Whether an old leader gets more commands than its successor."""
     via: Node | None = None
     """The node that gets the commands meanwhile; None for the leader."""
     tail: Objects | None = None
@@ -34,7 +36,7 @@ class Stage:
     def changed(self) -> Objects:
         """The objects that change meanwhile. Two of an old leader's commands are the only ones for their objects."""
         objects = self.objects[2:] if self.was_leader else self.objects
-        return objects[:1] if self.parts.size == "one" else objects
+        return objects[:1] if self.parts.size == "one" else objects[:2] if self.is_tail_longer else objects
 
     def leader(self) -> Node:
         """Return the leader. A node that only lags may still be that."""

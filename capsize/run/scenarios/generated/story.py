@@ -10,7 +10,7 @@ import contextlib
 from functools import partial
 
 from capsize.errors import Refused
-from capsize.nemesis.parts import PARTS, Combination
+from capsize.nemesis.parts import PARTS, STAYS_IN_STEP, Combination
 from capsize.run.scenarios.generated.away import AWAY
 from capsize.run.scenarios.generated.meanwhile import MEANWHILE
 from capsize.run.scenarios.generated.stage import Stage
@@ -76,14 +76,17 @@ def _play_parts(session: Session, parts: Combination, point: str | None, unfinis
     objects = session.objects(OBJECTS if point is None else OBJECTS_PER_POINT, large=parts.size == "large").fill()
     node = WHO[parts.who](session)
     stage = Stage(session, parts, node, objects, was_leader=session.leader() is node)
+    if stage.was_leader and (parts.meanwhile, parts.size) == ("commands", "few") and parts.away not in STAYS_IN_STEP:
+        stage.is_tail_longer = session.rng.choice((False, True))
     voters, watch = session.voters(), session.watch(node)
     with contextlib.ExitStack() as returning:
         with AWAY[parts.away](stage):
             MEANWHILE[parts.meanwhile](stage)
-            _ask(stage)
+            if parts.then != "votes" or session.rng.choice((False, True)):  # queries may add to the node's log
+                _ask(stage)
             before_return = session.watch(node, status=False)
             armed = point and returning.enter_context(session.arm(node, point, fail=parts.back != "crash"))
-        session.reached(node, _absence(stage))
+        session.reached(node, _absence(stage), tail=len(stage.commands), changed=len(stage.changed))
         if armed:
             unfinished.callback(armed.discard)
             session.require(armed.wait(POINT_S), f"{node.name} did not come {point}")
@@ -142,6 +145,19 @@ def _record_fault(stage: Stage, before_return: NodeWatch, point: str) -> None:
     if parts.back != "crash":
         session.until(session.beside(lambda: stage.objects[-2:].add()).done, AFTER_FAILURE_S)
         session.sleep(AFTER_FAILURE_S)
+        _ask_before_restart(stage)
+
+
+def _ask_before_restart(stage: Stage) -> None:
+    """A restart would repair a node that has skipped what it could not write. It may refuse, but not answer wrongly."""
+    session, node = stage.session, stage.node
+    if not node.process().alive:
+        return
+    session.until(session.beside(lambda: stage.objects.query(node)).done, AFTER_FAILURE_S)
+    with contextlib.suppress(NotLanded, Refused):
+        session.caught_up(node, within_s=AFTER_FAILURE_S)
+        session.lead(node)
+        session.until(session.beside(lambda: stage.objects.query(node)).done)
 
 
 def _restart_leader(stage: Stage) -> None:
