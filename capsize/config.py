@@ -11,10 +11,13 @@ import re
 import shlex
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, fields, is_dataclass
+from functools import partial
+from pathlib import Path
 from typing import Any, TypeVar
 
-from capsize.credentials import masked, note_credentials, refuse_masked
+from capsize.credentials import THEN, note_options, note_settings, refuse_masked
 from capsize.errors import StoreError, UsageError, no_such
+from capsize.masking import add_public, masked
 
 T = TypeVar("T")
 
@@ -434,9 +437,14 @@ class RunConfig:
     def __post_init__(self) -> None:
         check_fields(self)
         check_backend_options(self.backend, self.ssh)
-        note_credentials([*self.options.values(), *self.then.values()])
+        add_public([self.system, self.workload, *self.faults, self.name, self.schedule])
+        note_settings([self.options, self.then], Path())
         if self.name and not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9._-]{0,99}", self.name):
             raise UsageError(f"--name: {self.name!r} is not a folder name; use letters, digits, '-', '_' and '.'")
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        """Unpickle through `__post_init__`, so that a worker process knows the secrets, too."""
+        return partial(type(self), **{item.name: getattr(self, item.name) for item in fields(self)}), ()
 
     @property
     def has_default_faults(self) -> bool:
@@ -530,8 +538,9 @@ def parse_options(pairs: Iterable[str], *, flag: str = "--opt") -> dict[str, str
         if not equals or not key:
             raise UsageError(f"{flag}: {pair!r} is not an option; expected key=value, e.g. fsync=off")
         if key in options:
+            note_settings([f"{key}={options[key]}", pair])
             raise UsageError(f"{flag}: {key} is given twice ({options[key]} and {value})")
         options[key] = value
     refuse_masked(options)
-    note_credentials(options.values())
+    note_options(options, THEN if flag == "--then" else "")
     return options

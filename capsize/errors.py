@@ -18,11 +18,17 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from capsize.masking import Reach, masked
+
 
 class CapsizeError(Exception):
     """Base of all errors that are printed as one line, without a traceback."""
 
     exit_code = 255
+
+    def __init__(self, *args: object) -> None:
+        """Mask secrets here: the process that prints the message may not know them."""
+        super().__init__(*(masked(each, Reach.PROSE) if isinstance(each, str) else each for each in args))
 
 
 class UsageError(CapsizeError):
@@ -89,7 +95,7 @@ def in_words(error: BaseException) -> str:
     'TimeoutError'
     """
     try:
-        text = str(error)
+        text = masked(str(error), Reach.PROSE)
         return f"{type(error).__name__}: {text}" if text else f"{type(error).__name__}{line_of(error)}"
     except Exception as another:
         return f"{type(error).__name__}, whose message cannot be read: {type(another).__name__}"

@@ -35,6 +35,8 @@ from capsize.cluster.system import NodeStatus, System
 from capsize.cluster.trace_times import remove_skips
 from capsize.cluster.upgrade import Installation, share_state
 from capsize.errors import AdapterError, CapsizeError, NotReady, UsageError, in_words
+from capsize.history.masked_files import mask_files
+from capsize.masking import Reach, masked
 from capsize.trace.logs.last_error import from_last_error, last_error
 from capsize.waiter import Waiter
 
@@ -536,7 +538,7 @@ class Cluster:
     def _end_of_log(self, node: Node) -> str:
         try:
             log = f"{node.log_dir}/{self.command(node).log}"
-            return node.run(["tail", "-c", str(LOG_END), log]).out
+            return masked(node.run(["tail", "-c", str(LOG_END), log]).out, Reach.PROSE)
         except (CapsizeError, OSError):
             return ""
 
@@ -580,11 +582,14 @@ class Cluster:
 
         def fetch(node: Node) -> None:
             target = folder / node.name
-            node.download(node.log_dir, target)
+            try:
+                node.download(node.log_dir, target)
+                if data:
+                    node.download(node.data_dir, target / "data")
+            finally:
+                mask_files(target)
             for name in self.system.traces(node) if node.skips else ():
                 remove_skips(target / name, node.skips)
-            if data:
-                node.download(node.data_dir, target / "data")
 
         for name, error in self.at_once(fetch).items():
             if isinstance(error, CapsizeError | OSError):

@@ -22,6 +22,7 @@ from capsize.cluster.agent.results import ProcessState
 from capsize.cluster.fetch.executables import why_unfit
 from capsize.cluster.fetch.platforms import PROBE, Platform
 from capsize.cluster.link_quality import Arrivals, LinkQuality
+from capsize.credentials import note_content, note_file, note_settings
 from capsize.errors import BackendError, Refused
 
 if TYPE_CHECKING:
@@ -188,7 +189,10 @@ class Node:
         """Copy a file or folder of the controller, or these bytes, to `target` on this node."""
         if not isinstance(source, bytes) and not source.is_dir() and not source.is_file():
             raise BackendError(f"{self.name}: cannot upload {source}: there is no such file or folder here")
-        if not isinstance(source, bytes):
+        if isinstance(source, bytes):
+            note_content(source, target)
+        else:
+            note_file(source)
             self.uploaded.add(source)
         self._copy(source, target, mode)
 
@@ -213,6 +217,7 @@ class Node:
     def start(self, command: Command) -> int:
         """Start the system unless it is running; return the pid of its main process."""
         self.started_with = command
+        note_settings([command.argv, command.env])
         return self.agent.start(
             list(command.argv),
             dict(command.env),

@@ -14,13 +14,14 @@ import subprocess
 import sys
 import tempfile
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
 import hypothesis
 import pytest
 
+from capsize import credentials, masking
 from capsize.cluster.backends.local import why_no_fuse
 from capsize.cluster.fetch.cache import cache_dir
 from capsize.cluster.fetch.platforms import fetch_for
@@ -199,3 +200,19 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
         terminalreporter.section(f"took more than {SLOW_S:g} s, and not marked slow")
         for test, seconds in late:
             terminalreporter.line(f"{seconds:5.1f} s  {test}")
+
+
+@pytest.fixture
+def forget_secrets() -> Iterator[Callable[[], None]]:
+    """Yield a function after which this process knows no secret, like a new one. It runs around the test, too."""
+
+    def forget() -> None:
+        masking._rules = []
+        for known in (credentials._given, masking._choices):
+            known.clear()
+        for cached in (credentials._note_setting, credentials._note_text):
+            cached.cache_clear()
+
+    forget()
+    yield forget
+    forget()

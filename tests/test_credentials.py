@@ -1,29 +1,84 @@
-"""A password in an option reaches the adapter, but no file and no output."""
+"""Secrets reach the adapter, but no file and no output."""
 
+import gzip
+import io
+import json
+import os
+import pickle
+import shutil
 import subprocess
 import sys
+import tarfile
+from pathlib import Path
 
 import pytest
 
 from capsize import credentials
+from capsize.cluster.containers.mounted_files import HostFiles
+from capsize.cluster.loading.find import make
+from capsize.config import RunConfig
+from capsize.errors import AdapterError
+from capsize.history import masked_files, store
+from capsize.history.clock import MonotonicClock
+from capsize.history.operation import Invocation
+from capsize.history.recorder import Recorder
+from capsize.masking import Reach, masked
 
-ADAPTER = """
-from capsize.cluster.systems.raft import ReferenceRaft
+pytestmark = pytest.mark.usefixtures("forget_secrets")
 
-class Private(ReferenceRaft):
-    options = {**ReferenceRaft.options, "source": "a URL"}
+SERVER = Path(__file__).parent / "fakes" / "talkative_server.py"
+FILES = {
+    "system.toml": """
+name = "talkative"
+files = ["talkative_server.py", "server.yaml"]
+ports = ["client"]
+build = "API_TOKEN=PLANTED-build true"
+setup = ["true", "--password", "PLANTED-setup"]
+options = {password = "", source = "", admin = "", flags = "", api_key = "PLANTED-default", secret = ""}
 
-    def __init__(self, source=None, **options):
-        assert source is None or "hunter" + "2" in source
-        super().__init__(**options)
-"""
+[node]
+command = [
+  "{python}", "{install}/talkative_server.py", "server", "{port.client}", "{data}", "--token", "PLANTED-argument",
+  "--secret=PLANTED-flag", "{option.password}", "{option.source}", "{option.flags}", "{option.api_key}",
+  "{option.secret}",
+]
+each_peer = ["{peer.client}"]
+env = {ADMIN_PASSWORD = "PLANTED-env", PGPASSWORD = "{option.admin}", DB = "db://me:PLANTED-login@local"}
+configs = {"server.conf" = "name {name}\\nrequirepass PLANTED-config\\n"}
+
+[client]
+command = [
+  "{python}", "talkative_server.py", "client", "{reach.client}", "--password", "PLANTED-client",
+  "--key", "client.key", "--token-file", "login.txt",
+]
+""",
+    "adapter.py": """
+from capsize.cluster.loading.toml_file import load
+
+class Talkative(load("system.toml")):
+    def command(self, node):
+        command = super().command(node)
+        command.env.update(CLUSTER_SECRET="-".join(["PLANTED", "computed"]), UNNAMED=TOKEN)
+        return command
+
+TOKEN = "PLANTED-source"
+""",
+    "server.yaml": "auth:\n  password: 'PLANTED-uploaded'\n",
+    "client.key": "-----BEGIN PRIVATE KEY-----\nPLANTED-key\n-----END PRIVATE KEY-----\n",
+    "login.txt": "PLANTED-file\n",
+}
+OPTIONS = [
+    *("--opt", "password=PLANTED-<option> 'é\"\\"),
+    *("--opt", "source=https://me:PLANTED-url@example.invalid/a?token=PLANTED-query"),
+    *("--opt", "admin=PLANTED-through-env"),
+    *("--opt", "flags=--passphrase=PLANTED-inside"),
+]
+RUN = "--backend local --disk plain --nodes 1 --time-limit 2 --rate 30"
 
 
-def test_only_the_credentials_of_options_are_masked(monkeypatch):
-    monkeypatch.setattr(credentials, "_noted", {})
-    credentials.note_credentials(["version=https://me:hunter2@example.invalid/a?sig=abc"])
-    text = "https://me:hunter2@example.invalid/a?sig=abc, read amqp://a:b@example.invalid"
-    assert credentials.masked(text) == "https://***@example.invalid/a?sig=***, read amqp://a:b@example.invalid"
+def contents(folder):
+    files = {path: path.read_bytes() for path in folder.rglob("*") if path.is_file()}
+    return {path: gzip.decompress(data) if path.suffix == ".gz" else data for path, data in files.items()}
 
 
 @pytest.mark.slow
@@ -31,19 +86,113 @@ def test_only_the_credentials_of_options_are_masked(monkeypatch):
 @pytest.mark.parametrize(
     "command",
     [
-        "run --junit store/junit.xml",
-        pytest.param("campaign --runs 3 --workers 2", marks=pytest.mark.long),
-        pytest.param("hunt --runs 3 --workers 2", marks=pytest.mark.long),
+        "run --system adapter:Talkative --faults none --junit out/junit.xml --summary out/summary.md",
+        pytest.param("run --system system.toml --faults upgrade --then secret=PLANTED-then", marks=pytest.mark.long),
+        pytest.param("campaign --system system.toml --faults none --runs 2 --workers 2", marks=pytest.mark.long),
+        pytest.param("hunt --system system.toml --faults kill --runs 2 --for 60s --workers 2", marks=pytest.mark.long),
     ],
 )
-def test_a_password_is_in_no_file_and_no_output(command, tmp_path):
-    (tmp_path / "private.py").write_text(ADAPTER)
-    options = "--system private:Private --backend local --nodes 3 --faults kill --time-limit 2 --rate 30"
-    argv = [sys.executable, "-m", "capsize", *command.split(), *options.split()]
-    argv += ["--opt", "source=https://me:hunter2@example.invalid/server"]
-    done = subprocess.run(argv, cwd=tmp_path, capture_output=True, text=True, timeout=250)
-    assert done.returncode in (0, 2), done.stderr
-    assert "hunter2" not in done.stdout + done.stderr
-    files = {path: path.read_bytes() for path in (tmp_path / "store").rglob("*") if path.is_file()}
-    assert any(b"https://***@example.invalid/server" in content for content in files.values())
-    assert [path for path, content in files.items() if b"hunter2" in content] == []
+def test_a_secret_in_any_place_of_an_adapter_is_in_no_output(command, tmp_path):
+    shutil.copy(SERVER, tmp_path)
+    for name, text in FILES.items():
+        (tmp_path / name).write_text(text)
+    env = {**os.environ, "CI_JOB_TOKEN": "PLANTED-inherited", "GITHUB_STEP_SUMMARY": str(tmp_path / "out/step.md")}
+
+    def capsize(*words):
+        argv = [sys.executable, "-m", "capsize", *words, "--store", "out/store"]
+        done = subprocess.run(argv, cwd=tmp_path, env=env, capture_output=True, text=True, timeout=250)
+        assert "PLANTED" not in done.stdout + done.stderr
+        return done
+
+    done = capsize(*command.split(), *RUN.split(), *OPTIONS)
+    assert done.returncode == 1, done.stdout + done.stderr
+    files = contents(tmp_path / "out")
+    assert [path for path, content in files.items() if b"PLANTED" in content] == []
+    for name in ("node.log", "n1.tar.gz", "history.jsonl", "run.json", "issue.md", "report.html"):
+        assert any(path.name == name and b"***" in content for path, content in files.items()), name
+    if command.startswith("run"):
+        refused = capsize("replay", "out/store/latest")
+        assert (refused.returncode, "--opt password=…" in refused.stderr) == (254, True)
+
+
+@pytest.mark.parametrize(
+    "settings",
+    [
+        {"erlangCookie": "PLANTED1"},
+        {"SECRET_KEY_BASE": "PLANTED1"},
+        ["-encrypt", "PLANTED1"],
+        ["sh", "-c", "exec server --password PLANTED1 --fast"],
+        ["-H", "Authorization: Bearer PLANTED1"],
+        "a=1,ssl.keystore.password=PLANTED1,b=2",
+        '{"acl": {"token": "PLANTED1"}}',
+        "<password>PLANTED1</password>",
+        "https://PLANTED1@example.invalid",
+    ],
+)
+def test_a_secret_is_found_in_the_usual_notations(settings):
+    credentials.note_settings(settings)
+    assert masked("it is PLANTED1.") == "it is ***."
+
+
+def test_only_the_known_credentials_of_urls_are_masked():
+    credentials.note_urls(["version=https://me:hunter2@example.invalid/a?sig=abc", "ssh://git:pw@example.invalid"])
+    text = "https://me:hunter2@example.invalid/a?sig=abc amqp://a:b@example.invalid ssh://git:pw@example.invalid"
+    expected = "https://***@example.invalid/a?sig=*** amqp://a:b@example.invalid ssh://git:***@example.invalid"
+    assert masked(text) == expected
+
+
+@pytest.mark.parametrize("password", ["5", "123456", "leader", "version", "etcd-cluster-1"])
+def test_an_ordinary_password_is_masked_but_spoils_no_record(password, tmp_path):
+    config = RunConfig(seed=5, system="etcd-cluster-1/system.toml", options={"password": password})
+    facts = {"version": 5, "role": "leader", "password": 123456, "system": config.system}
+    store.write_json(tmp_path / "run.json", {**facts, "version": 1, "options": dict(config.options)})
+    assert store.read_json(tmp_path / "run.json") == {**facts, "version": 1, "options": {"password": "***"}}
+    assert "--opt 'password=***'" in config.command()
+
+
+def test_a_plain_word_is_masked_in_logs_and_errors():
+    credentials.note_settings({"password": "swordfish"})
+    assert masked("denied swordfish", Reach.PROSE) == str(AdapterError("denied swordfish")) == "denied ***"
+
+
+def test_a_worker_knows_the_secrets_of_its_config(forget_secrets):
+    sent = pickle.dumps(RunConfig(seed=1, then={"token": "PLANTED1"}))
+    forget_secrets()
+    assert pickle.loads(sent).then == {"token": "PLANTED1"}
+    assert masked("PLANTED1") == "***"
+
+
+def test_the_values_that_hunts_choose_are_no_secrets(tmp_path):
+    path = tmp_path / "system.toml"
+    path.write_text('name = "kv"\nnode.command = ["a"]\nclient.command = ["b"]\noptions.token = ["simple", "jwt"]\n')
+    make(str(path), {"token": "jwt"})
+    assert masked("token=jwt") == "token=jwt"
+
+
+def test_a_password_that_the_workload_sends_stays_in_the_history(tmp_path):
+    credentials.note_settings({"password": "hunter2"})
+    recorder, write = Recorder(tmp_path / "h.jsonl", MonotonicClock()), Invocation("write", 1, "hunter2")
+    recorder.invoke(0, write, "n1")
+    recorder.complete(0, write, "n1", "ok", result="hunter2")
+    recorder.close()
+    assert json.loads((tmp_path / "h.jsonl").read_text().splitlines()[-1])["result"] == "hunter2"
+
+
+def test_the_files_that_a_container_mounts_are_searched(tmp_path):
+    (tmp_path / "kv.yaml").write_text("token: PLANTED1")
+    secret = {"Destination": "/run/secrets/db", "Content": "PLANTED2", "Mode": 0o400, "Uid": 0, "Gid": 0}
+    files = HostFiles([{"Destination": "/etc/kv", "Source": str(tmp_path)}, secret])
+    files.archive("/etc/kv"), files.archive("/run/secrets/db")
+    assert masked("PLANTED1 PLANTED2") == "*** ***"
+
+
+def test_an_archive_stays_whole_even_if_a_secret_spans_two_parts(tmp_path):
+    credentials.note_settings({"token": "PLANTED1"})
+    data = b"\xff" * (masked_files.PART_BYTES - tarfile.BLOCKSIZE - 4) + b"PLANTED1\0"
+    with tarfile.open(tmp_path / "n1.tar.gz", "w:gz", format=tarfile.USTAR_FORMAT) as tar:
+        entry = tarfile.TarInfo("wal")
+        entry.size = len(data)
+        tar.addfile(entry, io.BytesIO(data))
+    masked_files.mask_files(tmp_path)
+    with tarfile.open(tmp_path / "n1.tar.gz") as tar:
+        assert tar.extractfile("wal").read() == data.replace(b"PLANTED1", b"********")

@@ -7,7 +7,7 @@ import os
 import sys
 from typing import TYPE_CHECKING
 
-from capsize.credentials import note_credentials
+from capsize.credentials import note_urls
 from capsize.errors import CapsizeError, UsageError
 
 if TYPE_CHECKING:
@@ -22,7 +22,7 @@ def invoke(arguments: list[str]) -> int:
     Exit code 1 means "invalid", so every exception ends here with another code: bugs of capsize, a broken pipe, and
     `sys.exit()` in an adapter.
     """
-    note_credentials([*arguments, os.environ.get("DOCKER_HOST", "")])
+    note_urls([*arguments, os.environ.get("DOCKER_HOST", "")])
     try:
         return _run(arguments)
     except CapsizeError as error:

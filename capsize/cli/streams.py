@@ -15,8 +15,8 @@ import sys
 from collections.abc import Callable, Generator
 from typing import Any, TextIO, cast
 
-from capsize.credentials import masked
 from capsize.errors import CapsizeError
+from capsize.masking import masked
 
 SIGNS = {"·": "-", "…": "...", "→": "->", "×": "x", "–": "-", "’": "'"}
 """The non-ASCII signs in capsize's own texts, and their replacements on an ASCII terminal."""

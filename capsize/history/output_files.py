@@ -6,9 +6,9 @@ import re
 from enum import Enum
 from pathlib import Path
 
-from capsize.credentials import masked
 from capsize.errors import UsageError
 from capsize.history.store import store_errors
+from capsize.masking import masked
 
 HEAD_BYTES = 1024
 STREAMS = (Path("/dev/stdout"), Path("/dev/stderr"))

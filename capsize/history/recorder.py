@@ -21,6 +21,7 @@ from capsize.history.extras import dump_json
 from capsize.history.live import LiveView
 from capsize.history.operation import NEMESIS, Invocation, Outcome, Value, keys_of
 from capsize.history.store import HISTORY_HEADER, store_errors
+from capsize.masking import Reach, masked, masked_bytes, secrets_in
 
 
 class Recorder:
@@ -39,6 +40,8 @@ class Recorder:
         self.live = LiveView(path, self.nemesis_lines)
         self.scripted: set[Value] = set()
         """The keys of the objects of scripts."""
+        self._sent: set[str] = set()
+        """Secrets that the workload sends as its data. They stay: a mask in their place would change the verdict."""
         self._clock = clock
         self._lock = threading.Lock()
         self._index = 0
@@ -75,7 +78,7 @@ class Recorder:
         if outcome == "ok":
             event["result"] = result
         else:
-            event["error"] = error
+            event["error"] = error and masked(error, Reach.PROSE)
         if meta:
             event["meta"] = dict(meta)
         with self._lock:
@@ -120,7 +123,10 @@ class Recorder:
         now_ns = self._clock.now_ns()
         event["time_ns"] = self._time_ns = now_ns if now_ns > self._time_ns else self._time_ns + 1
         event["index"] = self._index
-        self._write(dump_json(event) + b"\n")
+        line = dump_json(event)
+        if event["type"] == "invoke":
+            self._sent |= secrets_in(line)
+        self._write(masked_bytes(line, Reach.EVERYWHERE, but=self._sent) + b"\n")
         self._index += 1
 
     def _write(self, line: bytes) -> None:

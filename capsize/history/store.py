@@ -17,9 +17,9 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from capsize.credentials import masked
 from capsize.errors import StoreError, UsageError
 from capsize.history.versions import FIRST, VERSIONS, check_version
+from capsize.masking import Reach, masked
 
 if TYPE_CHECKING:
     from datetime import datetime
@@ -135,7 +135,7 @@ def logged_to(folder: Path) -> Generator[None, None, None]:
             """Ignore it: the run reports a full disk by itself."""
 
         def format(self, record: logging.LogRecord) -> str:
-            return masked(super().format(record))
+            return masked(super().format(record), Reach.PROSE)
 
         def close(self) -> None:
             with suppress(OSError):

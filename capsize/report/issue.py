@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import contextlib
 import json
+import os
 import shlex
 import textwrap
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from html import escape
 from pathlib import Path
@@ -31,8 +32,6 @@ from capsize.version import __version__
 MAX_UNFOLDED_LINES = 30
 REPEAT = "## To repeat"
 MAX_REASONS = 12
-MAX_FILE = 12_000
-"""Characters of an adapter's file that the issue contains."""
 
 
 class Repetition(NamedTuple):
@@ -54,7 +53,7 @@ def write_issue(folder: Path) -> None:
 def issue_text(
     folder: Path, *, repetition: Repetition | None = None, how_often: str | None = None, cause: str | None = None
 ) -> str:
-    """Return the issue about a stored run, with the user's files that it needs.
+    """Return the issue about a stored run, with the names of the user's files that it needs.
 
     After several runs, `repetition` and `cause` replace the run's own, and `how_often` is a section in Markdown.
     """
@@ -62,7 +61,7 @@ def issue_text(
     summary, config = summarize(stored, folder=folder), _config_of(stored.facts)
     if cause is not None:
         summary = replace(summary, cause=cause, other_causes=0)
-    needed = _own_files(config, stored.facts.child("client").text("command")) if config else {}
+    needed = _own_files(config, stored.facts.child("client").text("command")) if config else []
     repetition = repetition or _repetition(stored, summary, files_in(folder))
     return _text(stored, summary, repetition, needed, how_often)
 
@@ -70,13 +69,13 @@ def issue_text(
 def issue_of_page(stored: StoredRun, files: Files, summary: Summary | None) -> str:
     """Return the text that a page offers for copying; "" without anomalies or an invalid verdict.
 
-    It is the run's `issue.md` if that is about this verdict. Only that has the user's files: a page reads nothing
+    It is the run's `issue.md` if that is about this verdict. Only that names the user's files: a page reads nothing
     outside its run.
     """
     if stored.verdict.valid is not False and not stored.verdict.anomalies:
         return ""
     summary = summary or summarize(stored)
-    text = _text(stored, summary, _repetition(stored, summary, files), {})
+    text = _text(stored, summary, _repetition(stored, summary, files), [])
     with contextlib.suppress(OSError):
         written = files(store.ISSUE).decode("utf-8", "replace")
         if written.partition(REPEAT)[0] == text.partition(REPEAT)[0]:
@@ -85,7 +84,7 @@ def issue_of_page(stored: StoredRun, files: Files, summary: Summary | None) -> s
 
 
 def _text(
-    stored: StoredRun, summary: Summary, repetition: Repetition, needed: Mapping[str, str], how_often: str | None = None
+    stored: StoredRun, summary: Summary, repetition: Repetition, needed: Sequence[str], how_often: str | None = None
 ) -> str:
     run, config = stored.facts, _config_of(stored.facts)
     named = run.child("config").text("system") or Path(run.child("config").text("history")).name or "A history"
@@ -162,30 +161,29 @@ def tested(config: RunConfig, run: JsonObject) -> str:
     return f"{product} ({others}){then}" if others else product + then
 
 
-def _own_files(config: RunConfig, client: str) -> dict[str, str]:
-    """Return the user's files that the command and the program `client` need: name -> text."""
+def _own_files(config: RunConfig, client: str) -> list[str]:
+    """Return the names of the user's files that the command and the program `client` need.
+
+    Their content stays out of the issue: it may be a key or a password.
+    """
     words = [config.system, config.workload, *config.faults]
-    names = [f"{word.partition(':')[0].replace('.', '/')}.py" for word in words if ":" in word]
+    modules = (word.partition(":")[0].removesuffix(".py") for word in words if ":" in word)
+    names = [f"{module.replace('.', '/')}.py" for module in modules]
     if config.system.endswith(".toml"):
         beside = (Path(config.system).parent / word for word in shlex.split(client) if not Path(word).is_absolute())
-        names += [config.system, *(str(path) for path in beside if path.is_file())]
-    files: dict[str, str] = {}
-    for name in dict.fromkeys(names):
-        with contextlib.suppress(OSError, ValueError):
-            text = Path(name).read_text(encoding="utf-8")
-            files[Path(name).name] = text if len(text) <= MAX_FILE else f"({len(text):,} characters: attach it)"
-    return files
+        names += [config.system, *map(str, beside)]
+    return [name for name in dict.fromkeys(names) if os.path.isfile(name)]  # noqa: PTH113 (a word may be too long)
 
 
-def to_repeat(command: str, *, file: str | None, text: str, others: Mapping[str, str] | None = None) -> list[str]:
-    """Return the section with the command, and with the files that it needs; long ones are folded."""
-    lines, folded = ["", REPEAT, ""], dict(others or {})
+def to_repeat(command: str, *, file: str | None, text: str, others: Sequence[str] = ()) -> list[str]:
+    """Return the section with the command, its `file`, which is folded if long, and the names of `others` it needs."""
+    lines = ["", REPEAT, ""]
     if file is not None and text.count("\n") > MAX_UNFOLDED_LINES:
-        folded[file] = text
+        lines += [*_folded(f"With this as <code>{escape(visible(file))}</code>", text), ""]
     elif file is not None:
         lines += [f"With this as `{file}`:", "", *code_block(text, "json"), ""]
-    for name, content in folded.items():
-        lines += [*_folded(f"With this as <code>{escape(visible(name))}</code>", content), ""]
+    if others:
+        lines += [f"The command needs these files: {inline(visible(', '.join(others), 1000))}.", ""]
     return [*lines, *code_block(command)]
 
 

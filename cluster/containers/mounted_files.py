@@ -16,6 +16,7 @@ from typing import Any, ClassVar
 import docker.errors
 
 from capsize.cluster.containers.facts import Facts
+from capsize.credentials import note_archive
 from capsize.errors import AdapterError
 
 FOLDER = 1 << 31
@@ -48,7 +49,9 @@ class ContainerFiles:
                 parts, _ = self.api.get_archive(self.container, status["linkTarget"])
         except docker.errors.APIError as error:
             raise AdapterError(f"{self.container}: cannot copy {target}: {error.explanation}") from None
-        return b"".join(parts)
+        archive = b"".join(parts)
+        note_archive(archive, target)
+        return archive
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,6 +87,7 @@ class HostFiles:
                         tar.add(source, "top", filter=lambda entry: self._as_mounted(entry, source))
                 except OSError as error:
                     raise AdapterError(f"cannot copy {error.filename} to {target}: {error.strerror}") from None
+        note_archive(file.getvalue(), target)
         return file.getvalue()
 
     def _as_mounted(self, entry: tarfile.TarInfo, source: Path) -> tarfile.TarInfo | None:

@@ -41,6 +41,7 @@ from capsize.cluster.protocols.json_lines import JsonLinesClient, LineClient, Pr
 from capsize.cluster.protocols.process_tree import kill_tree
 from capsize.cluster.protocols.program_pool import PooledClient, ProgramPool
 from capsize.cluster.system import LIBFAKETIME, OPTIONAL, System
+from capsize.credentials import note_settings
 from capsize.errors import AdapterError
 
 LEFT_OUT: Mapping[str, str] = {
@@ -72,6 +73,7 @@ class DescribedSystem(System):
         """Node that was forced to go on alone -> the pid of its last process before that."""
         self._files = [self.folder / self._with_options(name) for name in self.description.get("files", [])]
         """What `install` uploads."""
+        note_settings(self._filled(self.description), self.folder)
 
     @cached_property
     def hook_requests(self) -> HookRequests:
@@ -93,6 +95,12 @@ class DescribedSystem(System):
         """Replace only the placeholders of options: other braces in `build` belong to the shell."""
         values = self._option_values()
         return PLACEHOLDER.sub(lambda match: values.get(match.group(1), match.group(0)), str(text))
+
+    def _filled(self, part: object) -> object:
+        """Return a part of the description with the values of the options."""
+        if isinstance(part, dict):
+            return {key: self._filled(value) for key, value in part.items()}
+        return list(map(self._filled, part)) if isinstance(part, list) else self._with_options(part)
 
     def _build(self, template: str) -> None:
         """Run `build`, unless another run of this command has done so with the same options."""

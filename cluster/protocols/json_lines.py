@@ -27,6 +27,7 @@ from capsize.cluster.agent.startable import why_not_startable
 from capsize.cluster.client import Client
 from capsize.cluster.protocols.process_tree import kill_tree
 from capsize.cluster.protocols.stream import Stream
+from capsize.credentials import note_settings
 from capsize.errors import AdapterError, DefiniteError, NotLeader
 from capsize.history.operation import Invocation, Reply, RequestId, freeze
 from capsize.history.unknown_replies import UnknownReply
@@ -193,6 +194,7 @@ class ProgramClient(LineClient):
         self.env = dict(env or {})
         self.argv = tuple(argv)
         self.cwd = cwd
+        note_settings([self.argv[1:], self.env], cwd or Path())
         self._process: subprocess.Popen[bytes] | None = None
         self._stderr: IO[bytes] | None = None
         self._buffer = b""

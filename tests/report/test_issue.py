@@ -77,7 +77,7 @@ def test_a_crash_comes_with_the_end_of_the_servers_log(tmp_path: Path) -> None:
     assert "goroutine 1 [running]:\nmain.main()" in render(folder)
 
 
-def test_a_finding_with_the_users_own_client_names_and_contains_it(tmp_path: Path, monkeypatch) -> None:
+def test_a_finding_with_the_users_own_client_names_it_without_its_content(tmp_path: Path, monkeypatch) -> None:
     monkeypatch.chdir(tmp_path)
     (tmp_path / "shop").mkdir()
     (tmp_path / "shop/system.toml").write_text('name = "shop"')
@@ -91,7 +91,8 @@ def test_a_finding_with_the_users_own_client_names_and_contains_it(tmp_path: Pat
     write_json(folder / "run.json", run | own)
     write_issue(folder)
     text = (folder / "issue.md").read_text()
-    assert "serializable = True" in text
+    assert "serializable = True" not in text
+    assert "needs these files: shop/system.toml, shop/client.py" in text
     assert "python3 client.py sent the operations, not capsize's own client" in text
     assert "remove <code>command</code> from shop/system.toml" in render(folder)
     verdict = Verdict.from_json(read_json(folder / "verdict.json"))
@@ -100,7 +101,7 @@ def test_a_finding_with_the_users_own_client_names_and_contains_it(tmp_path: Pat
     assert suspect_client(verdict, run) == ""
 
 
-def test_a_client_in_a_subfolder_is_included(tmp_path: Path, monkeypatch) -> None:
+def test_a_client_in_a_subfolder_is_named(tmp_path: Path, monkeypatch) -> None:
     monkeypatch.chdir(tmp_path)
     (tmp_path / "bin").mkdir()
     (tmp_path / "bin/client").write_text("serializable = True")
@@ -109,7 +110,7 @@ def test_a_client_in_a_subfolder_is_included(tmp_path: Path, monkeypatch) -> Non
     client = {"command": "bin/client http://127.0.0.1:1/", "known": ""}
     write_json(folder / "run.json", run | {"config": run["config"] | {"system": "system.toml"}, "client": client})
     write_issue(folder)
-    assert "serializable = True" in (folder / "issue.md").read_text()
+    assert "needs these files: bin/client" in (folder / "issue.md").read_text()
 
 
 def test_the_client_is_not_suspected_when_the_disks_prove_the_bug() -> None:

@@ -23,7 +23,7 @@ from capsize.campaign.finding.time_limit import time_limit
 from capsize.campaign.testbeds.simulated import close_drivers
 from capsize.campaign.trial import TrialResult
 from capsize.campaign.workers import Workers, in_order
-from capsize.credentials import note_credentials, refuse_masked
+from capsize.credentials import note_options, refuse_masked
 from capsize.history import store
 from capsize.history.cluster.crash_points import KnownPoints
 from capsize.run.interrupts import EndedEarly, Interruption
@@ -38,9 +38,9 @@ USUAL_S = 600.0
 def with_changes(finding: Finding, system: str | None, options: Mapping[str, str], backend: str | None) -> Finding:
     """Return the finding with what the user names in its place. The user's paths start at the working directory.
 
-    Raises UsageError if an option still lacks its credentials.
+    Raises UsageError if an option still lacks its secret.
     """
-    note_credentials(options.values())
+    note_options(options)
     refuse_masked({**finding.reproducer.settings, **options})
     return _with_changes(finding, system, options, backend)
 

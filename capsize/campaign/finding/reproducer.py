@@ -20,7 +20,7 @@ from capsize.campaign.workers import Workers, open_workers
 from capsize.class_loader import file_of, relocate, same_class
 from capsize.cluster.loading.find import load, make
 from capsize.config import GIVEN, MAELSTROM, RunConfig, check_between
-from capsize.credentials import is_stored_as
+from capsize.credentials import THEN, is_stored_as
 from capsize.history.versions import check_version
 from capsize.nemesis.schedule import DAY_S, Schedule, parse
 from capsize.run.plan.upgrade import option_value
@@ -78,10 +78,13 @@ class RealReproducer:
 
     def changed(self, system: str | None, options: Mapping[str, str], backend: str | None = None) -> RealReproducer:
         """Return the reproducer with another system, further settings, or on another backend."""
+        then = {name: options.get(THEN + name, value) for name, value in self.config.then.items()}
+        others = {name: value for name, value in options.items() if name not in [THEN + each for each in then]}
         config = replace(
             self.config,
             system=system or self.config.system,
-            options={**self.config.options, **options},
+            options={**self.config.options, **others},
+            then=then,
             backend=backend or self.config.backend,
         )
         if system is not None and file_of(config.workload) is not None:  # another checkout has its own copy
@@ -95,17 +98,17 @@ class RealReproducer:
 
     def has_settings(self, options: Mapping[str, str]) -> bool:
         """Return whether the options change nothing, also where they only spell out a default."""
-        stored = self.config.options
-        same = {name: value for name, value in options.items() if is_stored_as(value, stored.get(name))}
-        system = make(self.config.system, {**stored, **same})
+        stored = self.settings
+        same = {name: value for name, value in options.items() if is_stored_as(name, value, stored.get(name))}
+        system = make(self.config.system, self.changed(None, same).config.options)
         return all(
             name in same or (stored.get(name) or option_value(system, name)) == options[name] for name in options
         )
 
     @property
     def settings(self) -> Mapping[str, Any]:
-        """The values of --opt."""
-        return self.config.options
+        """The values of --opt, and those of --then with `THEN` before their names."""
+        return {**self.config.options, **{THEN + name: value for name, value in self.config.then.items()}}
 
     def anchored(self, directory: Path) -> tuple[Path, RealReproducer]:
         """Return the folder to run in, and the reproducer with paths from there. Its paths now start at `directory`.
@@ -196,7 +199,7 @@ class SimulatedReproducer:
     def has_settings(self, options: Mapping[str, str]) -> bool:
         """Return whether the options change nothing."""
         stored = self.settings
-        others = {name: value for name, value in options.items() if not is_stored_as(value, stored.get(name))}
+        others = {name: value for name, value in options.items() if not is_stored_as(name, value, stored.get(name))}
         same = self.changed(None, {name: options[name] for name in options if name not in others})
         return same.changed(None, others) == same
 

@@ -29,7 +29,7 @@ from capsize.campaign.shrink.search import Search
 from capsize.campaign.shrink.tries import PlannedTry, Purpose, Try, TryLog, tally_of
 from capsize.campaign.trial import TRIAL, TrialResult
 from capsize.checker.liveness.stall import LEFT_BEHIND, STALLS
-from capsize.credentials import unmasked_data
+from capsize.credentials import with_secrets
 from capsize.errors import CapsizeError
 from capsize.history import store
 from capsize.report.stored_run import StoredRun
@@ -240,7 +240,7 @@ class HuntFinding:
     @classmethod
     def read(cls, folder: Path) -> HuntFinding:
         """Return the finding that `write` left."""
-        data: Mapping[str, Any] = unmasked_data(store.read_json(folder / FILE))
+        data: Mapping[str, Any] = with_secrets(store.read_json(folder / FILE))
         finding = None
         with contextlib.suppress(CapsizeError):  # its run is not in the store
             finding = _with_credentials(read_finding(folder))
@@ -264,5 +264,5 @@ class HuntFinding:
 def _with_credentials(finding: Finding) -> Finding:
     """Return a stored finding with the credentials that the options of this hunt have."""
     stored = finding.reproducer.settings
-    given = {name: value for name, value in unmasked_data(dict(stored)).items() if value != stored[name]}
+    given = {name: value for name, value in with_secrets(dict(stored)).items() if value != stored[name]}
     return replace(finding, reproducer=finding.reproducer.changed(None, given)) if given else finding

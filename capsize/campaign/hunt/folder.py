@@ -25,9 +25,10 @@ from capsize.campaign.hunt.state import VERSION, HuntState
 from capsize.campaign.testbeds.testbed import SCHEDULES
 from capsize.campaign.trial import TrialResult
 from capsize.cluster.backends.run_manifest import ProcessIdentity
-from capsize.credentials import masked, unmasked, unmasked_data, without_credentials
+from capsize.credentials import with_secrets, without_credentials
 from capsize.errors import StoreError
 from capsize.history import store
+from capsize.masking import masked
 
 HUNT = "hunt.json"
 GENERATION = "generation.jsonl"
@@ -53,7 +54,7 @@ class HuntFolder:
         """
         path = self.path / HUNT
         stored = store.read_json(path) if path.exists() else {}
-        stored = unmasked_data(stored)
+        stored = with_secrets(stored)
         if "seed" not in stored:  # the folder was only claimed
             return None
         return replace(HuntState.from_json(new.to_json() | stored), argv=new.argv, owner=new.owner)
@@ -143,7 +144,11 @@ class HuntFolder:
         if not path.exists():
             return []
         with store.store_errors(path, "read"):
-            return unmasked(path.read_text(encoding="utf-8")).splitlines()
+            lines = path.read_text(encoding="utf-8").splitlines()
+        for number, line in enumerate(lines):
+            with contextlib.suppress(ValueError):  # the last line may be incomplete
+                lines[number] = json.dumps(with_secrets(json.loads(line)))
+        return lines
 
 
 def claim_folder(root: Path, name: str, asked: Mapping[str, Any], seconds: float, runs: int | None) -> Path:
@@ -198,7 +203,7 @@ def _comparable(asked: Any) -> Any:
         return {name: _comparable(value) for name, value in asked.items()}
     if isinstance(asked, list | tuple):
         return list(map(_comparable, asked))
-    return without_credentials(asked) if isinstance(asked, str) else asked
+    return without_credentials(masked(asked)) if isinstance(asked, str) else asked
 
 
 def _as_lines(results: Iterable[TrialResult]) -> str:

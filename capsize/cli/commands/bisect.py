@@ -19,15 +19,17 @@ from capsize.campaign.bisect import Bisected, Bisection
 from capsize.campaign.finding.changed_scenarios import for_this_release
 from capsize.campaign.finding.confirmation import MAX_DOUBTFUL
 from capsize.campaign.finding.replay import repeat as repeat_finding
+from capsize.campaign.finding.replay import with_changes
 from capsize.campaign.finding.reproducer import RealReproducer
 from capsize.campaign.finding.sources import read_finding
 from capsize.campaign.workers import open_workers
 from capsize.cli import options
 from capsize.cli.progress import Progress
 from capsize.cluster.loading.find import load, make
-from capsize.credentials import refuse_masked
+from capsize.config import parse_options
 from capsize.errors import UsageError
 from capsize.history import store as files
+from capsize.masking import masked
 from capsize.run.interrupts import interruptible
 from capsize.run.plan.upgrade import option_value
 
@@ -44,12 +46,22 @@ MEMORY = "bisect.json"
     help="Comma-separated versions, the oldest first; include the version of the finding.",
 )
 @click.option("--option", default="version", help="The option of the system that selects a version.")
+@click.option(
+    "--opt", multiple=True, metavar="KEY=VALUE", help="Pass a secret option again; capsize stores no secrets."
+)
 @options.workers
 @options.store
 @options.as_json
 @options.quiet
 def bisect(
-    path: Path, versions: Sequence[str], option: str, workers: str, store: Path, as_json: bool, quiet: bool
+    path: Path,
+    versions: Sequence[str],
+    option: str,
+    opt: Sequence[str],
+    workers: str,
+    store: Path,
+    as_json: bool,
+    quiet: bool,
 ) -> int:
     """Find the versions that introduced and fixed a bug.
 
@@ -58,14 +70,13 @@ def bisect(
 
     Exit code 2 means that no older or no newer version could be tested, or that the bug did not reproduce.
     """
-    finding, root = read_finding(path), store.resolve()
+    finding, root = with_changes(read_finding(path), None, parse_options(opt), None), store.resolve()
     reproducer = finding.reproducer
     if not isinstance(reproducer, RealReproducer):
         raise UsageError(f"{path}: this finding is from the simulator, which has no versions")
-    refuse_masked(reproducer.settings, advice="write the whole URL into a copy of the finding")
     config, memory = reproducer.config, root / RUNS / MEMORY
     stored = files.read_json(memory) if memory.exists() else {}
-    about = json.dumps([reproducer.to_json(), option], sort_keys=True)
+    about = masked(json.dumps([reproducer.to_json(), option], sort_keys=True))
     remembered: dict[str, list[bool]] = stored["tries"] if stored.get("about") == about else {}
 
     with (

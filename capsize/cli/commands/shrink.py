@@ -29,9 +29,10 @@ from capsize.campaign.shrink.tries import tally_of
 from capsize.cli import options
 from capsize.cli.progress import Progress
 from capsize.config import parse_options
-from capsize.credentials import is_masked, masked
+from capsize.credentials import lacking
 from capsize.errors import UsageError
 from capsize.history import store as files
+from capsize.masking import masked
 from capsize.text.formatting import count, terminal_line
 from capsize.text.progress_lines import warning
 
@@ -52,7 +53,7 @@ SHRUNK_SCHEDULE = "schedule-shrunk.json"
 @click.option("--for", "seconds", type=options.DURATION, default="10m", help="The longest time to search.")
 @click.option("--system", show_default=False, help="The system of the run, if it is no longer at its path.")
 @click.option(
-    "--opt", multiple=True, metavar="KEY=VALUE", help="Pass an option again if its credentials were not stored."
+    "--opt", multiple=True, metavar="KEY=VALUE", help="Pass a secret option again; capsize stores no secrets."
 )
 @click.option("--backend", show_default=False, help="Run on this backend instead of the run's backend.")
 @options.workers
@@ -165,8 +166,8 @@ def _as_text(session: Shrinking, original: Finding) -> str:
 
 def _replay_command(finding: Finding, path: str) -> str:
     """Return the command that replays a finding, with the options whose credentials its file lacks."""
-    stored = {name: masked(str(value)) for name, value in finding.reproducer.settings.items()}
-    again = [f"{name}={value}" for name, value in stored.items() if is_masked(value) and name != "version"]
+    settings = finding.reproducer.settings
+    again = [masked(f"{name}={settings[name]}") for name in lacking(settings)]
     return shlex.join(["capsize", "replay", path, *(word for option in again for word in ("--opt", option))])
 
 

@@ -34,6 +34,7 @@ from capsize.history.json_object import JsonObject
 from capsize.history.operation import OUTCOME_CODES
 from capsize.history.store import HISTORY, REPORT, SCHEDULE, STACKS
 from capsize.history.verdict import Anomaly
+from capsize.masking import masked
 from capsize.report.client_text import unknown_reply_notes
 from capsize.report.crash_points import point_table
 from capsize.report.html.anomaly.drawings import Drawings, draw, tried
@@ -97,7 +98,7 @@ def write_html(folder: Path) -> Path:
     """
     page = render(folder, in_folder=True)
     path = folder / REPORT
-    path.write_text(page, encoding="utf-8", errors="backslashreplace")
+    path.write_text(masked(page), encoding="utf-8", errors="backslashreplace")
     return path
 
 

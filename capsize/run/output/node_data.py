@@ -10,6 +10,7 @@ from capsize.cluster.cluster import Cluster
 from capsize.cluster.node import Node
 from capsize.errors import StoreError, in_words
 from capsize.history import store
+from capsize.history.masked_files import mask_files
 from capsize.run.output.record import RunRecord
 
 MAX_BYTES = 100 * 10**6
@@ -28,6 +29,7 @@ def keep_data(cluster: Cluster, record: RunRecord) -> None:
         if archive is None:
             return {}
         node.download(archive, store.data_path(record.folder, node.name))
+        mask_files(store.data_path(record.folder, node.name))
         return {"left_out": left_out[-MAX_NAMED:], "left_out_count": len(left_out)}
 
     kept: dict[str, dict[str, Any]] = {}

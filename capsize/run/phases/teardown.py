@@ -16,6 +16,7 @@ from capsize.cluster.backends.backend import Backend
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.node import Node
 from capsize.errors import BackendError, CapsizeError, in_words
+from capsize.history.masked_files import mask_files
 from capsize.history.recorder import Recorder
 from capsize.history.store import RAFT_LOG
 from capsize.nemesis.active import ActiveFaults
@@ -235,6 +236,7 @@ def dump_logs(cluster: Cluster, folder: Path) -> list[str]:
         target = folder / node.name
         target.mkdir(parents=True, exist_ok=True)
         (target / RAFT_LOG).write_text("".join(json.dumps(dict(entry)) + "\n" for entry in entries), encoding="utf-8")
+        mask_files(target / RAFT_LOG)
 
     problems: list[str] = []
     for name, error in cluster.at_once(dump).items():

@@ -8,11 +8,15 @@ from pathlib import Path
 import pytest
 
 from capsize import credentials
+from capsize.campaign.finding.file import Finding
+from capsize.campaign.finding.replay import with_changes
 from capsize.campaign.finding.reproducer import RealReproducer
+from capsize.campaign.finding.sources import read_finding
 from capsize.campaign.hunt.folder import choose_folder
 from capsize.campaign.testbeds.simulated import close_drivers
 from capsize.cli import invoke
-from capsize.config import RunConfig
+from capsize.config import RunConfig, parse_options
+from capsize.errors import UsageError
 from capsize.nemesis.schedule import Schedule
 
 URL = "db://hunter2@local"
@@ -21,7 +25,7 @@ SMALL = ["--core", "python3 core.py", "--opt", f"mistake={URL}", "--faults", "no
 
 
 @pytest.fixture
-def capsize(tmp_path, monkeypatch):
+def capsize(tmp_path, monkeypatch, forget_secrets):
     """Run a command as a new process would. The driver has its bug only with the whole URL."""
     monkeypatch.chdir(tmp_path)
     source = PRIMARY.replace('["", "no-sync", "clock", "panic", "exit"]', '[""]')
@@ -30,8 +34,7 @@ def capsize(tmp_path, monkeypatch):
     )
 
     def capsize(*words):
-        monkeypatch.setattr(credentials, "_noted", {})
-        monkeypatch.setattr(credentials, "_whole", {})
+        forget_secrets()
         return invoke(list(words))
 
     yield capsize
@@ -86,3 +89,29 @@ def test_only_the_credentials_of_a_real_finding_may_be_added(tmp_path, stored, i
 
 def test_a_download_needs_no_credentials_and_stars_in_a_password_are_no_mask():
     credentials.refuse_masked({"version": "https://***@example.invalid/a.tgz", "db": "db://me:a***b@local"})
+
+
+def test_a_finding_asks_for_the_secrets_of_both_sides_of_an_upgrade(tmp_path, forget_secrets):
+    system = tmp_path / "system.toml"
+    system.write_text('name = "kv"\nnode.command = ["true"]\nclient.command = ["true"]\noptions.password = ""\n')
+    config = RunConfig(seed=1, system=str(system), options={"password": "old"}, then={"password": "new"})
+    Finding("stale-read", RealReproducer(config, Schedule((), 1)), tmp_path).write(tmp_path / "f.json")
+    forget_secrets()
+    finding = read_finding(tmp_path / "f.json")
+    with pytest.raises(UsageError, match=r"pass --opt password=… --opt then.password=…"):
+        with_changes(finding, None, {}, None)
+    assert invoke(["bisect", str(tmp_path / "f.json"), "--versions", "1,2", "--opt", "password=old"]) == 254
+    again = {"password": "old", "then.password": "new"}
+    complete = with_changes(finding, None, again, None).reproducer.config
+    assert (complete.options, complete.then) == (config.options, config.then)
+    with finding.in_directory():
+        assert finding.reproducer.has_settings(again)
+
+
+def test_a_hunt_gets_back_the_secrets_that_are_given_again(tmp_path, forget_secrets):
+    (tmp_path / "h").mkdir()
+    (tmp_path / "h/hunt.json").write_text(json.dumps({"seconds": 0, "runs": 0, "asked": {"opt": ["password=***"]}}))
+    parse_options(["password=old"]), parse_options(["password=new"], flag="--then")
+    assert choose_folder(tmp_path, "h", {"opt": ("password=old",)}, 60, None).name == "h"
+    stored = {"options": {"password": "***"}, "then": {"password": "***"}}
+    assert credentials.with_secrets(stored) == {"options": {"password": "old"}, "then": {"password": "new"}}
