@@ -230,16 +230,16 @@ class ClusterAdmin:
         The list of members proves nothing: nodes use a new configuration before it is committed, and it may be rolled
         back. Raises the error of the last attempt.
         """
+        self._through_others(name, lambda through: self.remove_through(through, name), lambda: False, within_s)
 
-        def ask(through: Node) -> None:
-            try:
-                self.system_of(name).remove_member(through, self.node(name))
-            except Exception as error:  # a client call
-                if not is_refusal(error):
-                    self.unanswered_removals.add(name)
-                raise
-
-        self._through_others(name, ask, lambda: False, within_s)
+    def remove_through(self, through: Node, name: str) -> None:
+        """Ask one node, once, to remove `name`. Raises what the hook does."""
+        try:
+            self.system_of(name).remove_member(through, self.node(name))
+        except Exception as error:  # a client call
+            if not is_refusal(error):
+                self.unanswered_removals.add(name)
+            raise
 
     def wipe(self, name: str) -> None:
         """Delete the data of a removed node. It stays down until a request to add it is accepted."""

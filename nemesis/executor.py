@@ -225,13 +225,14 @@ class Nemesis:
     def _elapsed_s(self) -> float:
         return (self.clock.now_ns() - self._began_ns) / 1e9
 
-    def begin(self, step: Step, waiter: Waiter, record: Record) -> SupervisedThread:
+    def begin(self, step: Step, waiter: Waiter, record: Record, *, waits_for_faults: bool = True) -> SupervisedThread:
         """Inject one fault now, and return its thread. It lasts until `waiter` is cancelled, or its time is over.
 
         `record` writes its phases.
         """
         self._by_hand.append(waiter)
         shared = replace(self._shared, waiter=waiter, steps=StepsDone(self._active, waiter), record=record)
+        shared.waits_for_faults = waits_for_faults
         if isinstance(step.fault.target, tuple) and not step.fault.hooks and self._active.asks:
             # The leader is only recorded. Asking for it would delay the fault, by a second if a node is paused.
             shared = replace(shared, leader=lambda: leading(self._active.admin.recent_statuses()))

@@ -108,6 +108,8 @@ class Skip:
 
     reason: str
     passing: bool = False
+    by_fault: bool = False
+    """Whether only the end of another fault can make it possible."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -146,6 +148,8 @@ class Fault(ABC):
     """Whether its targets do not count towards a quorum during the fault. For partitions, the cut links decide."""
     claims: ClassVar[str] = ""
     """A thing that only one fault may change at a time, in the plural, such as "members"."""
+    shares_claim: ClassVar[bool] = False
+    """Whether it may overlap with other faults that share their claim: a scenario keeps its own changes in order."""
     exclusive: ClassVar[bool] = False
     """Whether it waits until no other fault is active, and lets none begin until it is healed."""
     is_outage: ClassVar[bool] = False
@@ -285,7 +289,8 @@ class StateFault(Fault):
             return plan
         free = [name for name in plan.targets if not active.held(self.state, name)]
         up = tuple(name for name in free if not active.excused(name))
-        return Plan(up) if up else Skip(f"{', '.join(plan.targets)} {down if free else taken}", passing=bool(free))
+        reason = f"{', '.join(plan.targets)} {down if free else taken}"
+        return Plan(up) if up else Skip(reason, passing=bool(free), by_fault=True)
 
     def inject(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
         return active.hold(self.state, number, plan.targets)

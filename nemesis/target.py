@@ -119,6 +119,8 @@ def resolve(
         return tuple(name for name in nodes if name in target)
     if target in nodes:
         return (target,)
+    if target not in SYMBOLS:  # a node that the fault cannot hit now
+        return ()
     count = len(nodes)
     if target == "first":
         return tuple(nodes[:1])

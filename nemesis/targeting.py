@@ -88,6 +88,8 @@ class Shared:
     unproven: set[int] = field(default_factory=set[int])
     """The required faults of queues between their plan and their probe. A crash could keep them from landing."""
     intents: list[Intent] = field(default_factory=list[Intent])
+    waits_for_faults: bool = True
+    """False if the code that waits for the step is also the one that would have to heal the faults in its way."""
 
 
 class Targeting:
@@ -175,8 +177,11 @@ class Targeting:
             return None
         if (fault.exclusive or fault.is_outage) and self.step.nth == 0 and not self.step.optional:
             shared.late.add(self.number)  # the load goes on until the cluster is whole again
-        plan = self._resolve(until_ns)
+        plan, began_s = self._resolve(until_ns), shared.waiter.now_s()
         while isinstance(plan, Skip) and plan.passing and self._waits(until_ns):
+            if plan.by_fault and not shared.waits_for_faults and shared.waiter.now_s() > began_s + TARGET_WAIT_S:
+                self.skip(plan.reason, is_blocked=True)
+                return None
             if fault.exclusive and self.number not in shared.exclusive:
                 shared.active.unclaim(self.number)  # it may wait for a fault that needs the claim, such as an upgrade
             if not shared.waiter.sleep(TARGET_POLL_S, "a target"):
@@ -192,7 +197,7 @@ class Targeting:
     def _claim(self) -> bool:
         """Wait until no other fault has what this one claims; return False, and skip it, if the load ends first."""
         fault, shared = self.fault, self.shared
-        while fault.claims and not shared.active.claim(self.number, fault.claims):
+        while fault.claims and not shared.active.claim(self.number, fault.claims, is_shared=fault.shares_claim):
             if self.step.nth == 0 and not self.step.optional:
                 shared.late.add(self.number)
             if not shared.waiter.sleep(LEADER_POLL_S, "the end of another fault"):
@@ -373,12 +378,12 @@ class Targeting:
         self.shared.intents.append(Intent(self.number, self.step, targets, self._intent.get("leader"), now_ns))
         self._record("intend", detail=self._intent | dict(detail))
 
-    def skip(self, reason: str) -> None:
+    def skip(self, reason: str, **more: Any) -> None:
         """Record the skip; of an optional fault only if it was intended, or is a queue's first of its kind."""
         if self.step.optional and not self._intended and not (self.step.queue and self.step.nth == 0):
             log.debug("%s: %s", self.step.kind, reason)
             return
-        self._record("skip", landed=False, detail={"reason": reason})
+        self._record("skip", landed=False, detail={"reason": reason, **more})
 
     def _record(self, phase: str, **more: Any) -> None:
         value = {"targets": [], **self._line, "phase": phase, **more}

@@ -18,7 +18,7 @@ import numpy.typing as npt
 
 from capsize.checker.checker import safety_verdict
 from capsize.history.cluster.roster import Roster
-from capsize.history.cluster.timeline import Timeline
+from capsize.history.cluster.timeline import RecordedFault, Timeline
 from capsize.history.columns import History
 from capsize.history.operation import Operation
 from capsize.history.verdict import Anomaly, Facts, Verdict
@@ -81,22 +81,22 @@ def check_durability(history: History, disks: Mapping[str, Synced], *, promised:
     on_disk = np.sum(list(synced.values()), axis=0)
     roster, groups = Roster(Timeline.of(history), list(disks)), Timeline.of(history).groups
 
+    changes_of_members = [fault for fault in Timeline.of(history).faults.values() if fault.facts.fewer_members]
+
     def is_early(row: int) -> bool:
+        call_ns, return_ns = int(calls[row]), int(returns[row])
+        under_way = [fault for fault in changes_of_members if _may_be_in_effect(fault, call_ns, return_ns)]
+        if under_way and (groups or any(fault.facts.rolls_back_to or not fault.aimed_at for fault in under_way)):
+            return False  # any nodes may have been the voters
         nodes = [node for node in disks if synced[node][row]]
-        return not roster.may_be_majority(
-            nodes, int(calls[row]), int(returns[row]), groups.only_group_of(writes[row].key)
-        )
+        changing = {node for fault in under_way for node in fault.aimed_at}
+        group = groups.only_group_of(writes[row].key)
+        return not roster.may_be_majority(nodes, call_ns, return_ns, group, changing=changing)
 
     # A write that most nodes have synced passes, even if learners are among them; not if they may serve other groups.
     doubtful = on_disk < len(disks) if groups else 2 * on_disk <= len(disks)
     early = np.array(list(filter(is_early, np.flatnonzero(doubtful).tolist())), dtype=np.int64)
     figures = {"acknowledged": len(writes), "before_durable": len(early)}
-    for fault in Timeline.of(history).faults.values():
-        if fault.facts.fewer_members:  # the writes of that time are not checked
-            outside = returns[early] < fault.lines[0].time_ns
-            if fault.landed and fault.healed and fault.over_ns is not None:  # else the removal may take effect later
-                outside |= calls[early] > fault.over_ns
-            early = early[outside]
     if not len(early) or not promised:
         return Verdict(NAME, {}, figures=figures)
     worst = early[np.argmin(on_disk[early])]
@@ -105,6 +105,16 @@ def check_durability(history: History, disks: Mapping[str, Synced], *, promised:
         disks = {node: disk for node, disk in disks.items() if any(node in voters for voters in voter_sets)}
     count = sum(bool(synced[node][worst]) for node in disks)
     return safety_verdict(NAME, [_anomaly(write, count, disks, figures)], figures)
+
+
+def _may_be_in_effect(change: RecordedFault, call_ns: int, return_ns: int) -> bool:
+    """Return whether a fault may have changed the voters during an operation.
+
+    A request whose answer the fault has not seen may take effect at any later time.
+    """
+    is_answered = change.landed and not change.detail("probe").get("open")
+    is_over = is_answered and change.healed and change.over_ns is not None and change.over_ns < call_ns
+    return change.lines[0].time_ns <= return_ns and not is_over
 
 
 def _anomaly(write: Operation, count: int, disks: Mapping[str, Synced], figures: Mapping[str, int]) -> Anomaly:

@@ -96,7 +96,11 @@ class DamageFile(StateFault):
             targets = situation.nodes
         free = [name for name in targets if not active.excused(name) and not active.busy_disk(name)]
         if not free:
-            return Skip(f"{', '.join(plan.targets)} is down, or another fault already holds its disk", passing=True)
+            return Skip(
+                f"{', '.join(plan.targets)} is down, or another fault already holds its disk",
+                passing=True,
+                by_fault=True,
+            )
         if self.destroys:
             free = _of_the_minority(free, active, rng, len(plan.targets))
             if not free:

@@ -110,7 +110,11 @@ class DiskFault(StateFault):
             free = tuple(name for name in plan.targets if not active.busy_disk(name))
             if not free:
                 busy = active.busy_disk(plan.targets[0])
-                return Skip(f"another fault already holds the disk of {', '.join(plan.targets)} ({busy})", passing=True)
+                return Skip(
+                    f"another fault already holds the disk of {', '.join(plan.targets)} ({busy})",
+                    passing=True,
+                    by_fault=True,
+                )
             users = active.notes(DiskUsers)
             users.find(free, active)  # now, because the disks may not answer during the fault
             users.find(active.names, active)

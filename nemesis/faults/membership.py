@@ -7,20 +7,24 @@ A member may be wiped only in this order: remove it while it runs; wait until th
 it; add it again as a new member, which catches up before it votes. A voter that is wiped in place forgets its votes and
 the entries that it acknowledged. No Raft survives that, so it would not be a bug of the system. For the same reason
 only one membership change runs at a time: after a committed removal, one server with an empty log cannot form a
-majority with the servers that do not know of the removal yet, but two could.
+majority with the servers that do not know of the removal yet, but two could. A scenario may overlap its changes, but
+its nodes, too, join one at a time.
 """
 
 from __future__ import annotations
 
 import random
+import threading
 from collections.abc import Mapping
+from concurrent.futures import Future
+from contextlib import AbstractContextManager
 from dataclasses import dataclass, field, replace
 from typing import Any
 
 from capsize.cluster.node import Node
 from capsize.errors import BackendError, Declined, in_words
 from capsize.nemesis.active import STATES, ActiveFaults, Errors, State
-from capsize.nemesis.cluster_admin import MemberRefused
+from capsize.nemesis.cluster_admin import AGAIN_S, MemberRefused
 from capsize.nemesis.fault import Plan, Probe, Situation, Skip, StateFault, preset, probe_until
 from capsize.nemesis.faults.damage import DamageNotes
 from capsize.nemesis.faults.process import probe_gone, probe_processes
@@ -40,6 +44,12 @@ class MembershipNotes:
     """Removed nodes that were started with an empty disk, and do not vote yet."""
     refused: dict[str, str] = field(default_factory=dict[str, str])
     """Removed nodes that the system did not take back at the end although it had a leader -> its last answer."""
+    open: set[str] = field(default_factory=set[str])
+    """Nodes with an open change: it was requested, and may be committed, be overwritten, or never have been logged."""
+    requests: list[Future[Any]] = field(default_factory=list[Future[Any]])
+    """The requests for changes that a scenario has begun without waiting."""
+    joining: AbstractContextManager[object] = field(default_factory=threading.Lock)
+    """Hold it while you add a member again."""
 
 
 class AnotherIsJoining(BackendError):
@@ -58,6 +68,8 @@ def readmit(active: ActiveFaults, node: Node, *, within_s: float = READMITTED_WI
     Without `voting`, such a node gets no further request after its start, so it stays a learner if it is one.
     """
     name, rejoining = node.name, active.notes(MembershipNotes).rejoining
+    if name in active.notes(MembershipNotes).open:
+        _settle(active, name, within_s)
     if not node.process().alive:
         wiped = active.held("wiped", name) or active.admin.is_emptied(name)
         if name not in rejoining and (wiped or _is_removed(active, name)):
@@ -72,6 +84,31 @@ def readmit(active: ActiveFaults, node: Node, *, within_s: float = READMITTED_WI
         rejoining.discard(name)
 
 
+def _settle(active: ActiveFaults, name: str, within_s: float) -> None:
+    """Decide an open change: once a later write is committed, its entry is either committed, too, or lost for good.
+
+    Until then the leader's list of members may be rolled back, so the node must not be wiped. Raises BackendError.
+    """
+    notes, admin = active.notes(MembershipNotes), active.admin
+
+    def is_decided() -> bool:
+        if not all(request.done() for request in notes.requests):
+            return False
+        if not admin.has("status") or not admin.can_write():
+            return True
+        if (leader := admin.leader()[0]) is None:
+            return False
+        try:
+            admin.write(leader)
+        except Exception:  # a client call
+            return False
+        return True
+
+    if not active.waiter.until(is_decided, within_s, "a change of members", every_s=AGAIN_S):
+        raise BackendError(f"nothing was committed after the open change of {name}, so its membership is unknown")
+    notes.open.discard(name)
+
+
 def _is_removed(active: ActiveFaults, name: str) -> bool:
     """Return whether `name` is no longer a voter; raises BackendError if that is unknown."""
     voters = active.admin.voters()
@@ -81,8 +118,13 @@ def _is_removed(active: ActiveFaults, name: str) -> bool:
 
 
 def _remove(active: ActiveFaults, node: Node) -> None:
-    active.notes(MembershipNotes).removed.add(node.name)
-    active.admin.remove(node.name)
+    notes = active.notes(MembershipNotes)
+    notes.removed.add(node.name)
+    notes.open.add(node.name)
+    try:
+        active.admin.remove(node.name)
+    finally:
+        notes.open.discard(node.name)
 
 
 def _readmit_all(active: ActiveFaults) -> Errors:
@@ -154,7 +196,7 @@ def _keep_one_old(
 
 
 STATES["wiped"] = State(disk=True)
-STATES["out"] = State(do=_remove, undo=readmit, finish=_readmit_all, gone=True)
+STATES["out"] = State(do=_remove, undo=readmit, finish=_readmit_all, gone=True, ends=True)
 
 
 @dataclass(frozen=True)
@@ -190,7 +232,8 @@ class RemoveMember(StateFault):
         targets = tuple(name for name in plan.targets if name in able)
         most = max(0, len(voters) - 1)
         if not targets or not most:
-            return Skip(f"{', '.join(plan.targets)} is not a voter, or another fault holds it", passing=True)
+            reason = f"{', '.join(plan.targets)} is not a voter, or another fault holds it"
+            return Skip(reason, passing=True, by_fault=any(map(active.excused, plan.targets)))
         targets = _keep_one_old(targets[:most], voters, able, active)
         damages = active.notes(DamageNotes)
         if not damages.has_intact_majority({*voters} - ({*targets} - damages.minority)):  # any removal may be refused
@@ -221,6 +264,10 @@ class RemoveMember(StateFault):
 
     def heal(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
         """Add them again, one after the other, and start those that are down."""
+        with active.notes(MembershipNotes).joining:
+            return self._add_again(number, plan, active)
+
+    def _add_again(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
         errors: Errors = {}
         rejoining = active.notes(MembershipNotes).rejoining
         for name in sorted(plan.targets, key=lambda name: name not in rejoining):

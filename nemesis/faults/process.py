@@ -128,10 +128,10 @@ class Kill(StateFault):
             stuck = [name for name in plan.targets if not active.may_die(name)]
             if stuck:  # SIGKILL takes effect only when the disk is thawed
                 reason = f"the disk of {', '.join(stuck)} is paused, so SIGKILL has no effect yet"
-                return Skip(reason, passing=True)
+                return Skip(reason, passing=True, by_fault=True)
             if all(active.is_down(name) for name in plan.targets):
                 are = "is" if len(plan.targets) == 1 else "are"
-                return Skip(f"{', '.join(plan.targets)} {are} down already", passing=True)
+                return Skip(f"{', '.join(plan.targets)} {are} down already", passing=True, by_fault=True)
         return plan
 
     def probe(self, plan: Plan, active: ActiveFaults) -> Probe:
@@ -208,7 +208,7 @@ class PauseProcess(StateFault):
         if isinstance(plan, Plan):
             alive = tuple(name for name in plan.targets if not active.is_down(name))
             reason = f"{', '.join(plan.targets)} is down: nothing to pause"
-            return Plan(alive) if alive else Skip(reason, passing=True)
+            return Plan(alive) if alive else Skip(reason, passing=True, by_fault=True)
         return plan
 
     def probe(self, plan: Plan, active: ActiveFaults) -> Probe:

@@ -99,7 +99,7 @@ class Shaping(Fault):
             return Skip(no_match(self.target))
         links = self.links(targets, situation.nodes)
         if links and all(active.links.cut_now(*link) for link in links):
-            return Skip(f"other faults already cut every link of {', '.join(targets)}", passing=True)
+            return Skip(f"other faults already cut every link of {', '.join(targets)}", passing=True, by_fault=True)
         return Plan(targets)
 
     def inject(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:

@@ -42,7 +42,8 @@ class Holds:
         self._history: set[tuple[str, int, str]] = set()
         """State, fault and node of every hold so far."""
         self._armed: dict[str, set[int]] = {name: set() for name in names}
-        self._claims: dict[int, str] = {}
+        self._claims: dict[int, tuple[str, bool]] = {}
+        """For each fault, what it has claimed, and whether it shares that."""
 
     # -- questions ---------------------------------------------------------------------------------------------
     def held(self, state: str, name: str) -> bool:
@@ -159,12 +160,13 @@ class Holds:
         with self._lock:
             self._armed[name].discard(fault)
 
-    def claim(self, fault: int, claim: str) -> bool:
-        """Reserve something that only one fault may change at a time; return False if another fault has it."""
+    def claim(self, fault: int, claim: str, *, is_shared: bool = False) -> bool:
+        """Reserve something for a fault; return False if another fault has it, unless both share it."""
         with self._lock:
-            if any(claimed == claim for other, claimed in self._claims.items() if other != fault):
-                return False
-            self._claims[fault] = claim
+            for other, (claimed, shares) in self._claims.items():
+                if other != fault and claimed == claim and not (is_shared and shares):
+                    return False
+            self._claims[fault] = claim, is_shared
             return True
 
     def unclaim(self, fault: int) -> None:

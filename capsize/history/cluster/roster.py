@@ -186,10 +186,19 @@ class Roster:
         possible = possible or list(last.values()) or self._first_and_last or self._guessed_voters(time_ns)
         return all(is_majority_of(voters, working) for voters in possible)
 
-    def may_be_majority(self, nodes: Collection[str], start_ns: int, end_ns: int, group: str | None = None) -> bool:
+    def may_be_majority(
+        self,
+        nodes: Collection[str],
+        start_ns: int,
+        end_ns: int,
+        group: str | None = None,
+        *,
+        changing: Collection[str] = (),
+    ) -> bool:
         """Return whether these nodes may have held a majority of the votes at some time of the closed interval.
 
-        Of several groups, `group` counts, else that of the timeline, else any.
+        Of several groups, `group` counts, else that of the timeline, else any. With one group, each node in `changing`
+        may or may not have had a vote.
         """
         if groups := self._timeline.groups:
             return groups.may_commit(group or self._timeline.group, nodes, start_ns, end_ns + NAMED_LATE_NS)
@@ -200,7 +209,8 @@ class Roster:
             return 2 * len(nodes) > min(len(self._nodes), MIN_VOTERS)
         absent = self._not_joined(start_ns).difference(nodes)
         possible = possible or self._first_and_last or [voters - absent for voters in self._guessed_voters(start_ns)]
-        return any(is_majority_of(voters, nodes) for voters in possible)
+        with_vote = set(changing).intersection(nodes)
+        return any(is_majority_of(voters.difference(changing) | with_vote, nodes) for voters in possible)
 
     @property
     def guesses_among_roles(self) -> bool:

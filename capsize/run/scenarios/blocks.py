@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import inspect
+import traceback
 import weakref
 from collections.abc import Callable, Generator
 from contextlib import AbstractContextManager, ContextDecorator
@@ -75,6 +76,14 @@ def block(
         return _Block(make(owner, *arguments, **keywords), owner.blocks, message)
 
     return call
+
+
+def scenario_line() -> str:
+    """Return the file and line of the scenario or test that has called into the session, as "mine.py:12"."""
+    for frame in reversed(traceback.extract_stack()):
+        if Path(frame.filename).parent != Path(__file__).parent and Path(frame.filename).name != "contextlib.py":
+            return f"{Path(frame.filename).name}:{frame.lineno}"
+    return "?"
 
 
 def calling_line() -> tuple[str, int]:

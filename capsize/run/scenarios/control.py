@@ -17,6 +17,7 @@ from capsize.history.cluster.timeline import STEP_OF_SCENARIO
 from capsize.history.operation import Invocation
 from capsize.nemesis.catching_up import Goal
 from capsize.nemesis.faults import choose
+from capsize.nemesis.faults.membership import MembershipNotes
 from capsize.nemesis.faults.partition import Partition
 from capsize.run.clients.lanes import Answer
 from capsize.run.clients.sender import Sender
@@ -155,7 +156,11 @@ class ClusterControl:
         return [node for node in self.nodes if node.name in names and node.name not in without_vote]
 
     def _removed(self) -> list[str]:
-        return [name for name in self.names if self.run.active.held("out", name)]
+        """Return the nodes that certainly have no vote. One with an open change may still have it, and lead."""
+        active = self.run.active
+        return [
+            name for name in self.names if active.held("out", name) and name not in active.notes(MembershipNotes).open
+        ]
 
     def ask_for_learners(self, leader: Node) -> None:
         """Ask the leader which nodes are learners, so that `voters` leaves them out.

@@ -13,7 +13,7 @@ from capsize.cluster.node import Node
 from capsize.errors import CapsizeError, Refused, UsageError
 from capsize.nemesis.crash_points.steps import at_known_failpoint
 from capsize.nemesis.fault import Fault
-from capsize.nemesis.faults import choose, fault_from_json, find
+from capsize.nemesis.faults import choose, fault_from_json, fault_names, find
 from capsize.nemesis.scenario import Scenario
 from capsize.nemesis.schedule import Schedule, Step, step_of
 from capsize.nemesis.target import check_target
@@ -25,7 +25,7 @@ from capsize.run.plan.recipe import build_schedule
 from capsize.run.plan.run_recipes import fault_recipe
 from capsize.run.plan.scenarios import split_kinds
 from capsize.run.plan.upgrade import check_upgrades
-from capsize.run.scenarios.blocks import Blocks, block
+from capsize.run.scenarios.blocks import Blocks, block, scenario_line
 from capsize.seed import stream
 from capsize.supervisor import SupervisedThread
 from capsize.waiter import Waiter
@@ -168,9 +168,12 @@ class ManualNemesis:
         step = self._step(fault, on, at, fields)
         self._refuse(step)
         self._session.nemesis.clock.wait_while_held(self._waiter)
-        injected = self._begin(step)
+        injected = self._begin(step, waits_for_faults=False)
         if step.when is None:
             self._await(lambda: "inject" in injected.phases or injected.is_decided, LANDS_WITHIN_S)
+        if injected.phases.get("skip", {}).get("detail", {}).get("is_blocked"):
+            advice = "inject it earlier, or heal the fault in its way first"
+            raise Refused(f"{scenario_line()}: {step.kind} cannot begin: {injected.reason()}; {advice}")
         return injected
 
     def confirm(self, injected: InjectedFault, within_s: float = LANDS_WITHIN_S) -> InjectedFault:
@@ -251,7 +254,7 @@ class ManualNemesis:
     def _await(self, condition: Callable[[], object], within_s: float) -> None:
         self._waiter.until(condition, within_s, "the probe of a fault")
 
-    def _begin(self, step: Step) -> InjectedFault:
+    def _begin(self, step: Step, *, waits_for_faults: bool = True) -> InjectedFault:
         if self._closed or (self._within is not None and self._waiter.is_cancelled):
             raise NotLanded(f"{step.kind}: the test has ended, so no fault can be injected")
         session = self._session
@@ -270,7 +273,7 @@ class ManualNemesis:
                 injected.phases[phase] = dict(value)  # only after it is on disk may the test continue
                 self._waiter.wake()
 
-        injected.thread = session.nemesis.begin(step, injected.waiter, record)
+        injected.thread = session.nemesis.begin(step, injected.waiter, record, waits_for_faults=waits_for_faults)
         self._faults.append(injected)
         self._write_schedule()
         return injected
@@ -290,7 +293,7 @@ class ManualNemesis:
             raise NotLanded(f"{injected.step.kind} on {where} was not confirmed as healed: {injected.reason()}")
 
     def _step(self, fault: str | Fault, on: Target, at: str | Failpoint | None, fields: Mapping[str, Any]) -> Step:
-        word = fault if isinstance(fault, str) else fault.word
+        word = next(iter(fault_names([fault])), fault) if isinstance(fault, str) else fault.word
         nth = self._nths.get(word, 0)
         if isinstance(fault, str):
             kind, rng = find(word), stream(self._seed, "hand", word, nth + (self._within or 0))

@@ -3,17 +3,13 @@
 from __future__ import annotations
 
 import contextlib
-import random
 from collections.abc import Callable
 from functools import partial
 from typing import Any, cast
 
 from capsize.cluster.node import Node
 from capsize.cluster.system import System
-from capsize.errors import Declined, in_words
-from capsize.nemesis.active import ActiveFaults, Errors
-from capsize.nemesis.fault import Plan, Probe, Situation
-from capsize.nemesis.faults.membership import MembershipNotes, RemoveMember
+from capsize.errors import in_words
 from capsize.run.scenarios.control import ClusterControl
 from capsize.run.scenarios.manual_nemesis import NotLanded
 from capsize.run.scenarios.members import Members
@@ -46,9 +42,8 @@ def _call(
     if not nodes:
         return call()
     node = keywords.get("node", nodes[-1])
-    removal = members.removal_of(node)
-    if name == "remove_member" and removal is None:
-        return _remove(session, node, call)
+    is_removal, removal = name == "remove_member", members.removal_of(node)
+    opened = members.open_removal(node) if is_removal and removal is None else None
     failure: Exception | None = None
     result = None
     with contextlib.suppress(NotLanded), session.step(name, node):
@@ -58,43 +53,13 @@ def _call(
             failure = error
             raise NotLanded(in_words(error)) from None
     if failure is not None:
+        if opened is not None:
+            with contextlib.suppress(NotLanded):
+                session.nemesis.heal(opened)
         raise failure
+    if is_removal:
+        members.note_removed(node)
     if name == "add_member" and removal is not None and node.name in (session.run.active.admin.voters() or ()):
         with contextlib.suppress(NotLanded):
             session.nemesis.heal(removal)
     return result
-
-
-def _remove(session: ClusterControl, node: Node, call: Callable[[], object]) -> None:
-    """Make the call as the fault remove-member, so that no check expects the node, and the end adds it again."""
-    failures: list[Exception] = []
-
-    class CalledRemoval(RemoveMember):
-        hooks = frozenset[str]()
-
-        def plan(self, situation: Situation, rng: random.Random, active: ActiveFaults) -> Plan:
-            return Plan((node.name,))
-
-        def inject(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
-            def remove(_: Node) -> None:
-                active.notes(MembershipNotes).removed.add(node.name)
-                try:
-                    call()
-                except Exception as error:  # the caller gets it
-                    failures.append(error)
-                    raise
-
-            if errors := active.hold(self.state, number, plan.targets, remove):
-                raise Declined(f"the system refused to remove it: {errors[node.name]}")
-            return {}
-
-        def probe(self, plan: Plan, active: ActiveFaults) -> Probe:
-            return super().probe(plan, active) if session.has("members") else Probe(True, {})
-
-    try:
-        session.nemesis.strike(CalledRemoval((node.name,)))
-    except NotLanded:
-        if not failures:
-            raise
-    if failures:
-        raise failures[0]

@@ -8,6 +8,7 @@ from __future__ import annotations
 import contextlib
 import statistics
 from collections.abc import Callable, Generator, Iterator, Sequence
+from concurrent.futures import Future
 from contextlib import ExitStack
 from dataclasses import replace
 from functools import cached_property
@@ -20,6 +21,7 @@ from capsize.cluster.system import System
 from capsize.errors import Refused, UsageError
 from capsize.history.cluster.roster import MIN_VOTERS
 from capsize.history.cluster.scenarios import LACKS
+from capsize.history.operation import Outcome
 from capsize.nemesis.faults.disk import FailOperation
 from capsize.nemesis.faults.shaping import Shaping
 from capsize.nemesis.scenario import Scenario
@@ -346,6 +348,16 @@ class Session(ClusterControl):
         for node in self.nodes_of(nodes):
             self._members.add(node, learner=learner)
         self._listed_learners = ()
+
+    def begin_removal(self, node: Nodes, *, via: Nodes) -> Future[Outcome]:
+        """Ask `via` once to remove a member, and return at once. The change is open until `add_member`."""
+        __tracebackhide__ = True
+        return self._members.begin_removal(self.node(node), self.node(via))
+
+    def begin_addition(self, node: Nodes, *, via: Nodes) -> Future[Outcome]:
+        """Ask `via` once to give a removed node that runs its vote, and return at once. `add_member` completes that."""
+        __tracebackhide__ = True
+        return self._members.begin_addition(self.node(node), self.node(via))
 
     # -- requests ----------------------------------------------------------------------------------------------------
     def objects(self, count: int = OBJECTS, *, large: bool = False) -> Objects:

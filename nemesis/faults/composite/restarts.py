@@ -92,7 +92,8 @@ class Restarts(StateFault):
         if isinstance(plan, Skip):
             return plan
         able = tuple(name for name in plan.targets if _can_restart(name, active))
-        return Plan(able) if able else Skip(f"{', '.join(plan.targets)} is down, or its disk is paused", passing=True)
+        reason = f"{', '.join(plan.targets)} is down, or its disk is paused"
+        return Plan(able) if able else Skip(reason, passing=True, by_fault=True)
 
     def probe(self, plan: Plan, active: ActiveFaults) -> Probe:
         return _probe_new_processes(plan.targets[:1], active)

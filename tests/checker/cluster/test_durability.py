@@ -83,10 +83,13 @@ def test_an_fsync_of_what_was_written_before_the_call_does_not_count() -> None:
     assert judged([(15, 9)], [(15, 9)], [(15, 9)]).valid is False
 
 
-def test_without_a_promise_or_with_other_members_it_is_a_figure_and_no_verdict() -> None:
-    for verdict in (judged([], [], [], promised=False), judged([], [], [], faults=("shrink",))):
-        assert verdict.anomalies == ()
-        assert verdict.figures["before_durable"] == 1
+def test_without_a_promise_it_is_a_figure_and_no_verdict() -> None:
+    verdict = judged([], [], [], promised=False)
+    assert (verdict.anomalies, verdict.figures["before_durable"]) == ((), 1)
+
+
+def test_a_write_is_not_checked_while_unknown_members_are_missing() -> None:
+    assert judged([], [], [], faults=("shrink",)).anomalies == ()
 
 
 def test_a_write_after_the_members_are_back_is_checked() -> None:
@@ -123,7 +126,7 @@ def test_half_of_the_disks_are_too_few_and_no_disks_are_no_evidence():
 
 
 @pytest.mark.parametrize(
-    ("removal", "is_checked"),
+    ("removal", "is_member"),
     [
         (fault("shrink", "n3", 0.021, 0.030), True),
         (fault("shrink", "n3", 0.020, 0.030), False),
@@ -133,8 +136,8 @@ def test_half_of_the_disks_are_too_few_and_no_disks_are_no_evidence():
         (fault("shrink", "n3", 0.001, 0.009, healed=False), False),
     ],
 )
-def test_a_write_is_not_checked_while_a_member_may_be_missing(removal, is_checked):
-    assert bool(judged([], [], [], lines=removal).anomalies) is is_checked
+def test_a_smaller_majority_counts_only_while_a_member_may_be_missing(removal, is_member):
+    assert bool(judged([(15, 12)], [(15, 12)], [], [], lines=removal).anomalies) is is_member
 
 
 def test_the_anomaly_has_the_last_fsync_of_each_node_in_this_run():
@@ -179,3 +182,29 @@ def test_a_vote_must_be_synced_before_it_arrives(events, fsyncs, checked, early)
     verdict = check_votes([events], {"n1": Synced.of([(at * MS, written * MS) for at, written in fsyncs])}, ORIGIN_NS)
     assert verdict.figures == {"votes": checked, "before_durable": early}
     assert [(each.facts.nodes, each.facts.time_ns) for each in verdict.anomalies] == [(("n1",), 20 * MS)] * early
+
+
+def removal(number: int, node: str, *, is_open: bool = True, is_healed: bool = False) -> list[dict[str, object]]:
+    """Return the lines of a removal that has begun, and perhaps ended, before the write."""
+    phases = ("intend", "inject", "probe", *(("heal", "heal-probe") if is_healed else ()))
+    value = {"id": number, "kind": "remove-member", "targets": [node], "landed": True, "detail": {"open": is_open}}
+    line = {"time_ns": 5 * MS, "process": "nemesis", "type": "info", "f": "remove-member"}
+    return [{**line, "value": {**value, "phase": phase}} for phase in phases]
+
+
+@pytest.mark.parametrize(
+    ("synced", "lines", "is_valid"),
+    [
+        ("12--", removal(1, "n4"), True),
+        ("1--4", removal(1, "n4"), False),
+        ("1--", removal(1, "n3"), False),
+        ("1--", removal(1, "n2") + removal(2, "n3"), True),
+        ("-2", removal(1, "n1"), True),
+        ("1-", removal(1, "n1"), False),
+        ("12--", removal(1, "n4", is_healed=True), True),
+        ("12--", removal(1, "n4", is_open=False, is_healed=True), False),
+    ],
+)
+def test_during_a_change_of_members_a_write_needs_a_majority_of_one_of_its_outcomes(synced, lines, is_valid) -> None:
+    verdict = judged(*([] if mark == "-" else [(15, 12)] for mark in synced), lines=lines)
+    assert (verdict.valid is not False) is is_valid

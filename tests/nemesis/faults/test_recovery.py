@@ -267,7 +267,7 @@ def test_a_recovery_that_waits_for_the_end_of_an_upgrade_lets_it_go_on(
         asked.set()
         return "start n3" not in system.done
 
-    def claim(active: ActiveFaults, fault: int, thing: str, claim=ActiveFaults.claim) -> bool:
+    def claim(active: ActiveFaults, fault: int, thing: str, claim=ActiveFaults.claim, **_: bool) -> bool:
         return (fault == 1 or asked.is_set()) and claim(active, fault, thing)  # the recovery is there first
 
     monkeypatch.setattr(ClusterAdmin, "is_mixed", is_mixed)

@@ -47,7 +47,66 @@ def test_members_and_learners_come_and_go_also_by_a_direct_call_of_a_hook(tmp_pa
     verdict, faults = play(tmp_path, body)
     expect_verdict(verdict.valid, True, verdict.axes)
     landed = [each.name for each in faults if each.landed and each.name not in ("lead", "transfer-leader", "kill")]
-    assert landed[1:] == ["remove-member", "add-learner", "remove-learner", "snapshot", "remove-member"]
+    assert landed[1:] == [
+        "remove-member",
+        "add-learner",
+        "remove-learner",
+        "snapshot",
+        "remove-member",
+        "remove_member",
+    ]
+
+
+@pytest.mark.parametrize("wipe", [False, True])
+def test_a_member_that_is_down_is_removed_and_a_learner_restarts(tmp_path, wipe):
+    body = f"""
+        objects, node = session.objects(2).fill(), session.follower()
+        with session.nemesis("kill", on=node):
+            session.remove_member(node, wipe={wipe})
+            assert objects.change() and node not in session.voters()
+        session.add_member(node, learner=True)
+        pid = node.process().pid
+        session.restart(node)
+        assert node.process().alive and node.process().pid != pid
+        assert session.begin_addition(node, via=session.leader()).result() == "ok"
+        session.add_member(node)
+        session.examine(node, objects)
+    """
+    verdict, faults = play(tmp_path, body)
+    expect_verdict(verdict.valid, True, verdict.axes)
+    assert faults[0].landed
+
+
+def test_a_node_whose_removal_is_only_requested_may_lead(tmp_path):
+    body = """
+        objects, old, heir = session.objects(2).fill(), session.subject_leader(), session.follower()
+        behind = session.nemesis.strike("partition", on=session.others(old, heir), shape="isolate")
+        objects.add(old)
+        watch = session.watch(old)
+        with session.cut(old):
+            removal = session.beside(lambda: session.system.remove_member(old, heir))
+            session.require(session.until(watch.appended), "nothing was appended")
+            session.nemesis.heal(behind)
+            assert session.leader(without=old) is heir
+            assert removal.exception() is not None and objects.change(heir)
+        session.caught_up()
+    """
+    verdict, faults = play(tmp_path, body)
+    expect_verdict(verdict.valid, True, verdict.axes)
+    assert faults[0].landed
+
+
+def test_short_names_work_and_a_fault_that_must_wait_for_the_scenario_is_refused_with_its_line(tmp_path):
+    body = """
+        objects, node = session.objects(2).fill(), session.follower()
+        with session.nemesis("pause", on=node):
+            objects.change()
+        with session.cut(node), session.delay(node, 200):
+            pass
+    """
+    _, faults = play(tmp_path, body)
+    assert any(each.name == "pause-process" and each.landed for each in faults)
+    assert faults[0].skipped.startswith("mine.py:5: shape cannot begin: other faults already cut every link")
 
 
 @pytest.mark.fuse
