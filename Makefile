@@ -17,6 +17,7 @@ CORES   := $(shell getconf _NPROCESSORS_ONLN)
 PYTEST  := $(BIN)/python -m pytest --numprocesses $(JOBS) --dist loadgroup --durations 0 --durations-min 3
 PYRIGHT := PATH="$(CURDIR)/$(BIN):$$PATH" $(BIN)/pyright --warnings
 COMPILE := $(BIN)/python -m compileall -q -x /templates/ capsize checker cluster nemesis raft workloads
+PROMISES := $(or $(CAPSIZE_SHARED),../shared)/promises/check
 REAL    := realtime or docker
 # The seconds after which a slow test counts as hung.
 LIMIT_S := 300
@@ -28,7 +29,7 @@ LINTS   := lint-pyright lint-mypy lint-mypy-macos lint-pyright-macos lint-import
 # Without stored bytecode, each start of capsize compiles it again, and so does each of pytest's workers with all tests.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: help install campaign test test-slow test-long test-share constraints real-round computing-round compat docs pages lint $(LINTS) measure mutation siege image-base clean
+.PHONY: help install campaign test test-slow test-long test-share constraints real-round computing-round promises docs pages lint $(LINTS) measure mutation siege image-base clean
 
 help:            ## show this list
 	@grep -hE '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed 's/:.*##/\t/' | expand -t 20
@@ -69,11 +70,12 @@ computing-round:
 	@output=$$(nice -n 10 $(PYTEST) --timeout $$((3 * $(LIMIT_S))) -m "$(MARKS) and not ($(REAL))" $(ARGS) 2>&1); code=$$?; \
 	printf '\n== the tests without real nodes\n%s\n' "$$output"; [ $$code = 0 ] || [ $$code = 5 ]
 
-compat: $(VENV)/.dev         ## what users wrote and stored with earlier releases still works (tests/compat)
-	@# The kits start capsize hundreds of times, and let it store no bytecode, not even that of libraries.
+promises: $(VENV)/.dev       ## the maintainers' checks of the two promises; ARGS=stored runs a part
+	@# They start capsize hundreds of times, and let it store no bytecode, not even that of libraries.
 	@$(COMPILE)
 	@$(BIN)/python -c 'import grpc, numba, uvicorn, starlette.applications, capsize.report.html.page'
-	.ci/compat $(BIN)/capsize $(BIN)/python
+	@if [ -x $(PROMISES) ]; then $(PROMISES) $(BIN)/capsize $(BIN)/python $(ARGS); \
+	else echo "$(PROMISES) is missing, so the promises were not checked"; fi
 
 lint: $(VENV)/.dev           ## ruff and its format, import contracts, strict mypy and pyright for Linux and macOS
 	@$(MAKE) --no-print-directory --keep-going -j $(CORES) $(LINTS)

@@ -41,7 +41,6 @@ hypothesis.settings.register_profile(
 )
 hypothesis.settings.load_profile("untimed")
 
-collect_ignore = ["compat"]  # `make compat` runs the kits, whose own tests are data
 
 NEEDS = ("docker", "current_engine", "root", "fuse", "browser", "download")
 FAST = "not slow and not long"

@@ -21,7 +21,7 @@ case "$line" in *"$FAILS"*) exit 3;; esac
 WORK = {
     "lint": ["make docs lint", "make --keep-going lint-ruff lint-imports", "actionlint"],
     "fast": ["python3 test"],
-    "compat": ["make compat"],
+    "promises": ["make promises"],
     "engines": ["stand-in.sh run rootless-podman", "stand-in.sh run current"],
     "images": ["stand-in.sh enter current", "make test-slow JOBS=1 ARGS=tests/cluster/containers/test_real_systems.py"],
     "share": ["make test-share"],
@@ -88,7 +88,7 @@ def test_a_stage_does_only_its_own_work_and_prepares_what_it_needs(ci, stages):
     [
         ("lint", "docs lint"),
         ("fast", "python3 test"),
-        ("compat", "directory compat"),
+        ("promises", "directory promises"),
         ("engines", "run current"),
         ("images", "test-slow JOBS=1 ARGS=tests/cluster/containers/test_real"),
         ("images", "enter current"),

@@ -20,7 +20,8 @@ from capsize.checker.lack_of_evidence import lack_of_evidence
 from capsize.checker.models import Model
 from capsize.errors import UsageError
 from capsize.history.columns import History
-from capsize.history.store import RUN, VERDICT, read_json, write_json
+from capsize.history.migrations.runs import missing_evidence
+from capsize.history.store import HISTORY, RUN, VERDICT, read_json, write_json
 from capsize.history.verdict import Axis, Finding, Verdict, merge
 
 if TYPE_CHECKING:
@@ -57,20 +58,29 @@ def check_stored_run(
     Raises StoreError or HistoryError if the files cannot be read.
     """
     from capsize.analysis.checkers import run_checkers
-    from capsize.analysis.simulation.earlier_releases import stored_verdict
-    from capsize.analysis.simulation.evidence import FACTS, is_simulated, read_simulated
+    from capsize.analysis.simulation.evidence import FACTS, incomplete, is_simulated, read_simulated
+    from capsize.analysis.stored_verdict import stored_verdict
+    from capsize.history import load_history
     from capsize.workloads.framework import loading
 
-    run = read_json(folder / RUN)
+    run, limit = read_json(folder / RUN), budget or Budget()
     if not is_simulated(run):
-        evidence = _load_evidence(folder, run, workload, checker, budget or Budget())
-        return conclude(run_checkers(evidence), on_verdict=on_verdict, finds_causes=finds_causes)
-    user_checkers = loading.judges(checker, flag="--checker") if checker else []
-    if (folder / FACTS).exists():
-        simulated = read_simulated(folder, run)
-        simulated = replace(simulated, user_checkers=user_checkers, budget=budget or simulated.budget)
-        return conclude(run_checkers(simulated), on_verdict=on_verdict, finds_causes=finds_causes)
-    verdict = stored_verdict(folder, run, user_checkers, budget or Budget())
+        evidence = _load_evidence(folder, run, workload, checker, limit)
+        why = missing_evidence(run)
+        if why is None:
+            return conclude(run_checkers(evidence), on_verdict=on_verdict, finds_causes=finds_causes)
+        own = [] if evidence.workload is None else evidence.workload.judges()
+        verdict = stored_verdict(folder, evidence.history, why, own, evidence.user_checkers, limit)
+    else:
+        user_checkers = loading.judges(checker, flag="--checker") if checker else []
+        if (folder / FACTS).exists():
+            simulated = read_simulated(folder, run)
+            simulated = replace(simulated, user_checkers=user_checkers, budget=budget or simulated.budget)
+            return conclude(run_checkers(simulated), on_verdict=on_verdict, finds_causes=finds_causes)
+        if not (folder / VERDICT).is_file():
+            raise incomplete(folder, f"it has neither {FACTS} nor {VERDICT}", run)
+        why = f"it has no {FACTS}, which `{run.get('repeat')}` writes again"
+        verdict = stored_verdict(folder, load_history(folder / HISTORY), why, [], user_checkers, limit)
     if on_verdict is not None:
         on_verdict(verdict)
     return verdict

@@ -7,6 +7,8 @@ from dataclasses import asdict, dataclass
 from enum import StrEnum
 from typing import Any
 
+from capsize.history.migrations.coverage import migrate_count, migrate_point, migrate_result
+
 
 class Leadership(StrEnum):
     """How many nodes led when a fault came. Hunts store the values."""
@@ -23,13 +25,6 @@ WORDS: Mapping[str, str] = {
     Leadership.TWO: "two nodes lead",
     Leadership.NEW: "the leader is new",
 }
-_LEGACY_LEADERSHIPS = {
-    "nobody leads": Leadership.NONE,
-    "one leads": Leadership.ONE,
-    "two lead": Leadership.TWO,
-    "a new one leads": Leadership.NEW,
-}
-"""What hunts stored up to release 0.10."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,38 +65,23 @@ class CoveragePoint:
     @classmethod
     def from_json(cls, stored: Mapping[str, Any]) -> CoveragePoint:
         """Return the point that `to_json` wrote."""
+        stored = migrate_point(stored)
         if "fault" not in stored:
             return cls(str(stored["label"]))
-        if "target" not in stored:  # up to release 0.10, only the label had it
-            return _from_legacy_label(str(stored["label"]))
         condition = str(stored["condition"]) if "condition" in stored else None
         return cls.of_fault(str(stored["fault"]), str(stored["target"]), str(stored.get("leadership")), condition)
 
 
 def point_of_count(line: Mapping[str, Any]) -> CoveragePoint:
     """Return the point that a line of learned.jsonl counts."""
-    return CoveragePoint.from_json(line["point"]) if "point" in line else _from_legacy_label(str(line["cell"]))
+    return CoveragePoint.from_json(migrate_count(line)["point"])
 
 
 def points_of_result(result: Mapping[str, Any]) -> tuple[CoveragePoint, ...]:
-    """Return the points of a stored trial result. In the oldest files, "cells" is an object with labels as keys."""
-    if "points" in result:
-        return tuple(CoveragePoint.from_json(point) for point in result["points"])
-    return tuple(_from_legacy_label(str(label)) for label in result.get("cells", ()))
+    """Return the points of a stored trial result."""
+    return tuple(CoveragePoint.from_json(point) for point in migrate_result(result)["points"])
 
 
 def _state(leadership: str, condition: str | None) -> str:
     words = WORDS.get(leadership, leadership)
     return words if condition is None else f"{words}, {condition}"
-
-
-def _from_legacy_label(label: str) -> CoveragePoint:
-    """Return the point of a label that an earlier release stored. Do not adapt the wording."""
-    if (error := label.removeprefix("a client was told: ")) != label:
-        return CoveragePoint.of_client_error(error)
-    injection, _, state = label.partition(" while ")
-    if not state:
-        return CoveragePoint(label)
-    fault, _, target = injection.partition(" of ")
-    leadership, _, condition = state.partition(", ")
-    return CoveragePoint.of_fault(fault, target, _LEGACY_LEADERSHIPS.get(leadership, leadership), condition or None)

@@ -16,7 +16,6 @@ from capsize.checker.cluster.durability import Synced
 from capsize.checker.cluster.unsynced_files import Unsynced
 from capsize.checker.models import Model
 from capsize.cluster.loading.declarations import stored_system
-from capsize.cluster.loading.find import installed_systems, load
 from capsize.cluster.loading.typed_values import WrongValueError
 from capsize.cluster.system import System
 from capsize.config import RunConfig
@@ -84,11 +83,8 @@ class Evidence:
 
         Raises StoreError if run.json has an attribute of a wrong type.
         """
-        if "attributes" not in self.run:  # earlier releases stored none
-            word = str(self.run.get("config", {}).get("system", ""))
-            return load(word) if word in installed_systems() else System
         try:
-            return stored_system(self.run["attributes"])
+            return stored_system(self.run.get("attributes", {}))
         except WrongValueError as error:
             raise StoreError(f"{self.folder / RUN}: {error}") from None
 

@@ -7,10 +7,10 @@ from pathlib import Path
 from typing import Any
 
 from capsize.diagnosis.catalog import anomaly_name, meaning_of_finding
-from capsize.diagnosis.legacy import read_verdict
 from capsize.diagnosis.root_cause import first_sentence
 from capsize.errors import StoreError
 from capsize.history import store
+from capsize.history.migrations.verdicts import read_verdict
 from capsize.history.verdict import Anomaly, Axis, Facts, Finding, Verdict
 
 SUMS = "library.json"

@@ -9,9 +9,9 @@ from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from capsize.diagnosis.legacy import read_verdict
 from capsize.errors import StoreError
 from capsize.history.json_object import JsonObject
+from capsize.history.migrations.verdicts import read_verdict
 from capsize.history.store import RUN, VERDICT
 from capsize.history.verdict import Verdict, validity_name
 from capsize.history.versions import check_version

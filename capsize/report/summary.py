@@ -1,7 +1,7 @@
 """The summary of a failure, which the terminal, pytest, `issue.md` and the page all render.
 
 Its order is that of a compiler's error: what was seen, its proof, what happened to those nodes, one possible cause, and
-what to do next. It is made from the stored files, so runs of earlier releases have one, too. Its texts may hold
+what to do next. It is made from the stored files. Its texts may hold
 anything that a server wrote: escape them where they are written.
 """
 

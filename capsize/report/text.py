@@ -30,8 +30,6 @@ LOW_RATE = 0.5
 """Below this share of --rate a note appears. Faults alone cost some of the rate."""
 HARDLY_ANY = 0.05
 """The same for the usual rate, which the user did not choose: so few operations prove little."""
-FORMER_RATE = 200.0
-"""The usual rate of earlier releases, in stored runs."""
 MANY_FAILED = 0.5
 """Above this share of operations without success a note says why."""
 FEW_SUCCEEDED = 0.15
@@ -355,7 +353,7 @@ def low_rate(verdict: Verdict, run: Mapping[str, Any]) -> str:
     from capsize.checker.failure_reasons import NO_ANSWER
     from capsize.config import GIVEN, USUAL_RATE
 
-    is_chosen = wanted not in (USUAL_RATE, FORMER_RATE) or "rate" in JsonObject.of(run.get("config")).get(GIVEN, ())
+    is_chosen = wanted != USUAL_RATE or "rate" in JsonObject.of(run.get("config")).get(GIVEN, ())
     if asked >= (LOW_RATE if is_chosen else HARDLY_ANY) * wanted:
         return ""
     waits = f" ({failures[NO_ANSWER]:,} operations got none in time)" if NO_ANSWER in failures else ""

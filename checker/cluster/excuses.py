@@ -54,7 +54,7 @@ def _applied(status: Status) -> int:
 def outlived_refusals(history: History, crash: Line) -> bool:
     """Return whether a process went on working after the first refusal of each kind, and does not blame one."""
     value = JsonObject.of(crash.value)
-    ago_s = value.number("refused_ago_s")  # earlier releases did not record it
+    ago_s = value.number("refused_ago_s")
     if ago_s is None or NAMES_A_REFUSAL.search(f"{value.text('last_words')}\n{value.text('last_lines')}"):
         return False
     since_ns = crash.time_ns - ns(ago_s) + FAILING_NS

@@ -168,7 +168,6 @@ class InvariantChecker:
             },
             "partly_judged": self._partly_checked(),
             "broken": {invariant.id: invariant.broken for invariant in self.invariants if invariant.broken},
-            "deeds": {},  # the violations as phrases, filled in by the diagnosis
             "violations": [
                 {"invariant": invariant.id, "kind": kind, "after": after, "nodes": by_node}
                 for invariant in self.invariants

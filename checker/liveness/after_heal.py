@@ -1,6 +1,6 @@
 """What worked before the faults must work after them: find the duties that the healed cluster did not serve.
 
-Only what a run has tried counts, so a run of an earlier release owes no request that it did not send.
+Only what a run has tried counts.
 """
 
 from __future__ import annotations
@@ -13,9 +13,8 @@ from capsize.checker.liveness.assumptions import Assumption
 from capsize.checker.liveness.duty import DUTIES, UNSERVED, Duty
 from capsize.checker.liveness.limits import LAST_TRY_S, ns
 from capsize.checker.liveness.requests import Probe, tried_until_ns
-from capsize.checker.liveness.service import MAY_BE_HONEST, ONLY_POLLS, STALLED, CheckedStall, Service
+from capsize.checker.liveness.service import MAY_BE_HONEST, ONLY_POLLS, CheckedStall, Service
 from capsize.checker.liveness.stall import DID_NOT_RECOVER, LEFT_BEHIND, Stall, frequent_errors
-from capsize.checker.liveness.unprobed import KEY_WRITES, find_unprobed
 from capsize.checker.liveness.vitals import Vitals
 from capsize.history.json_object import JsonObject
 
@@ -55,11 +54,9 @@ class LastChecks:
         if self._last_writes and self._served_ns is None and not self.had_no_change:
             yield self._check_cluster(self._healed_ns, self._last_writes)
             return
-        for unserved in self._unserved() if self._timeline.lines(DUTIES) else self._unserved_in_earlier_run():
+        for unserved in self._unserved():
             yield from self._check(unserved)
         yield from self._left_behind()
-        if self._timeline.group is None:  # the duties of the whole cluster cover the keys of every group
-            yield from find_unprobed(self._service)
 
     @property
     def had_no_change(self) -> bool:
@@ -68,8 +65,7 @@ class LastChecks:
 
     def untried(self) -> int:
         """Return the number of duties for which no time was left."""
-        lines = (*self._timeline.lines(DUTIES), *self._timeline.lines(KEY_WRITES))
-        return sum(JsonObject.of(line.value).whole("left") or 0 for line in lines)
+        return sum(JsonObject.of(line.value).whole("left") or 0 for line in self._timeline.lines(DUTIES))
 
     def _ended_as_planned(self) -> bool:
         """Return whether all faults are gone, except on excused nodes, and the run had the time for its requests."""
@@ -88,21 +84,6 @@ class LastChecks:
             probes = [probe for probe in (self._last_writes if duty == Duty() else own) if probe.return_ns >= since_ns]
             is_certain, assumes = value.get("is_certain") is True, value.text("assumes") or None
             yield Unserved(duty, since_ns, probes, value.whole("other_ns"), is_certain, assumes)
-
-    def _unserved_in_earlier_run(self) -> Iterator[Unserved]:
-        """Yield the same from the lines of earlier releases, whose duties were whole nodes, and writes of keys."""
-        service = self._service
-        for requests in (service.writes, service.reads):
-            for node in service.nodes:
-                probes = [probe for probe in requests.probes if probe.final and probe.node == node]
-                if probes and probes[-1].owed:
-                    since_ns = max([self._healed_ns, *requests.served_ns([node], 0, probes[-1].call_ns)])
-                    yield Unserved(Duty(node=node, is_read=requests is service.reads), since_ns, probes)
-        for value in (JsonObject.of(line.value) for line in self._timeline.lines(KEY_WRITES)):
-            if value.get("outcome") == STALLED:
-                since_ns = value.whole("since_ns") or 0
-                probes = [probe for probe in service.key_probes if probe.return_ns >= since_ns]
-                yield Unserved(Duty.of(value), since_ns, probes, value.whole("other_ns"))
 
     # -- the rule ----------------------------------------------------------------------------------------------------
     def _check(self, unserved: Unserved) -> Iterator[CheckedStall]:

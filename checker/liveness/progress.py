@@ -47,7 +47,7 @@ def check_progress(
 ) -> Verdict:
     """Return the verdict on liveness; `reads` are the operations that change nothing.
 
-    `start_timeout_s` is the adapter's. A run of a release that recorded no limits gets no finding, or an unknown one.
+    `start_timeout_s` is the adapter's. A history without limits gets no finding, or an unknown one.
     """
     services = [
         Service(part, nodes, reads, start_timeout_s) for part in by_group(history) if part is history or len(part)
@@ -63,7 +63,7 @@ def check_progress(
     anomalies = tuple(map(as_anomaly, _joined([each.stall for each in checked if each.outcome == "proved"])))
     doubts = [f"{headline(each.stall)}, but {each.doubt}" for each in checked if each.outcome == "open"]
     has_open_stall = bool(doubts) or any(line.value.get("outcome") == STALLED for line in modes)
-    if not doubts and (untried := sum(last.untried() for last in lasts)):  # earlier releases count a stalled key
+    if not doubts and (untried := sum(last.untried() for last in lasts)):
         doubts.append(f"no time was left to try {untried} of the last requests; raise --recovery-timeout")
     if not doubts and any(line.value.get("outcome") == STALLED for line in modes):
         doubts.append("liveness mode ended without service, but the history does not prove a stall; repeat the run")

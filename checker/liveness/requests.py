@@ -9,7 +9,6 @@ from typing import Any
 
 import numpy as np
 
-from capsize.checker.liveness.by_wording import NOT_STARTED, is_excused
 from capsize.checker.liveness.duty import Duty
 from capsize.checker.liveness.stall import frequent_errors
 from capsize.history.cluster.timeline import Line, Timeline
@@ -52,15 +51,12 @@ class Probe:
         """Return the probe in a line."""
         value = JsonObject.of(line.value)
         outcome, error = value.text("outcome"), value.text("error")
-        if "followers" in value:  # an earlier capsize wrote the line: the wording stands in for `not_leader`
-            owed = value.get("took_writes") is True and not is_excused(value.text("followers"), outcome, error)
-        else:
-            owed = value.get("served_as_follower") is True and value.get("not_leader") is not True
+        owed = value.get("served_as_follower") is True and value.get("not_leader") is not True
         call_ns, ok = value.whole("call_ns") or line.time_ns, outcome == "ok"
         final, broke = value.get("final") is True, value.get("broke") is True
         node, slow_s = value.text("node"), value.number("slow_s")
         duty = Duty.of(value.child("duty")) if "duty" in value else Duty(node=node)
-        doubt = UNSENT if NOT_STARTED in error else value.text("doubt") or None
+        doubt = value.text("doubt") or None
         owed, assumes = owed and not ok, value.text("assumes") or None
         return cls(node, call_ns, line.time_ns, ok, error, final, owed, broke, duty, slow_s, doubt, assumes)
 

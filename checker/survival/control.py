@@ -22,7 +22,6 @@ from capsize.checker.survival.exemptions import has_other_keys
 from capsize.checker.survival.observations import Field, Mismatch, Observations
 from capsize.checker.survival.rules import Why
 from capsize.checker.survival.stages import Refusal, Round, Stage, SurvivalStep
-from capsize.history.json_object import JsonObject
 from capsize.history.operation import Value, freeze, thaw
 
 MAX_WATCH_S = 120.0
@@ -67,7 +66,6 @@ class Causes:
     def __init__(self, comparison: Comparison, changes: Sequence[Mismatch]) -> None:
         """`changes` are the settled mismatches of all stages in which the nodes agree."""
         self._comparison, self._seen, self._settings = comparison, comparison.seen, comparison.seen.settings
-        self._changes = changes
         self._moved: dict[Stage, set[Field]] = {}
         self._causes: dict[Mismatch, Cause | Why] = {}
         self._added = {change.field for change in changes if self._is_added_by_release(change)}
@@ -89,8 +87,6 @@ class Causes:
         may_be_late = thaw(change.query.key) in self._settings.uncertain and not self._seen.follows_restart(
             change.stage
         )
-        if may_be_late and self._settings.version_4 is not None and self._was_tried_in_vain(change):
-            return Cause.LATE_COMMAND
         if self._settings.rule(change.query).compares(change.difference.right_path):
             if not may_be_late:  # no request outlives all processes
                 return Cause.STEP
@@ -112,20 +108,12 @@ class Causes:
         return leaders_to_return(self._seen, change) == [] and self._comparison.guess(change) is None
 
     def clone_of(self, change: Mismatch) -> Clone | None:
-        """Return the changed object's clone in its last control. In version 4, the `keys` are their own clones."""
+        """Return the changed object's clone in its last control."""
         for control in reversed(self._controls(change)):
-            clones = control.facts.children("twins")
-            for each in clones or [
-                JsonObject({"of": key, "key": key, **control.facts}) for key in control.facts.array("keys")
-            ]:
+            for each in control.facts.children("twins"):
                 if freeze(each["of"]) == change.query.key:
                     return Clone(control, freeze(each["key"]), each["watch_s"])
         return None
-
-    def _was_tried_in_vain(self, change: Mismatch) -> bool:
-        """Return whether a control followed, and the step changed the field only once. Release 0.7 tried no more."""
-        alike = (each for each in self._changes if (each.stage.step, each.field) == (change.stage.step, change.field))
-        return bool(self._controls(change)) and all(each.stage is change.stage for each in alike)
 
     def _controls(self, change: Mismatch) -> list[Stage]:
         later = self._seen.stages[self._seen.stages.index(change.stage) :]

@@ -14,7 +14,6 @@ from capsize.checker.survival.differences import MISSING, Difference, Path, fiel
 from capsize.checker.survival.observations import Field, Mismatch, Observations
 from capsize.checker.survival.rules import Why
 from capsize.checker.survival.stages import WITH_COMMANDS, Refusal, Round, Stage, SurvivalStep
-from capsize.checker.survival.version_4 import Version4Rules
 from capsize.history.operation import Invocation
 
 MIN_NODES = MIN_PLACES = 3
@@ -28,17 +27,11 @@ class Exemptions:
 
     def __init__(self, seen: Observations) -> None:
         self._seen, self._settings = seen, seen.settings
-        line = seen.settings.version_4
-        self._version_4 = None if line is None else Version4Rules(seen, line)
 
     def why(self, mismatch: Mismatch) -> Why | None:
         """Return why a mismatch does not count; None if it does."""
         if self.is_declared_state(mismatch):
             return None
-        why = self._by_experiment(mismatch)
-        return self._version_4.why(mismatch) if why is None and self._version_4 is not None else why
-
-    def _by_experiment(self, mismatch: Mismatch) -> Why | None:
         if mismatch.difference.is_order:
             if self._settings.rule(mismatch.query).ordered is False:
                 return Why.DECLARED

@@ -20,7 +20,6 @@ class Why(StrEnum):
     SERVER = "describes the server"
     ORDER = "has no fixed order"
     RELEASE = "differs between the releases"
-    BLANK = "null, empty or missing"
 
 
 @dataclass(frozen=True, slots=True)

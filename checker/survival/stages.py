@@ -74,8 +74,6 @@ class Settings:
     """The keys that had a command with an unknown outcome."""
     upgraded: Sequence[str] | None = None
     """The nodes that were upgraded during the load; None without `--then`."""
-    version_4: JsonObject | None = None
-    """The whole line, if release 0.7 wrote it."""
 
     def rule(self, query: Invocation) -> QueryRule:
         """Return the rule for a query."""
@@ -93,14 +91,12 @@ class Settings:
 
     def to_json(self) -> dict[str, Any]:
         """Return the value of the line."""
-        return {name: value for name, value in asdict(self).items() if name != "version_4"}
+        return asdict(self)
 
     @classmethod
     def from_json(cls, stored: JsonObject) -> Settings:
-        """Return the settings in a line. That of version 4 has lists of queries instead of `rules`."""
-        local, ordered = stored.texts("local"), stored.texts("ordered")
-        rules = {f: QueryRule(local=f in local, ordered=f in ordered or None) for f in (*local, *ordered)}
-        rules |= {f: QueryRule.from_json(stored.child("rules").child(f)) for f in stored.child("rules")}
+        """Return the settings in a line."""
+        rules = {f: QueryRule.from_json(stored.child("rules").child(f)) for f in stored.child("rules")}
         return cls(
             settle_s=stored["settle_s"],
             catch_up_s=stored["catch_up_s"],
@@ -108,7 +104,6 @@ class Settings:
             unused=stored.get("unused"),
             uncertain=stored.array("uncertain"),
             upgraded=None if stored.get("upgraded") is None else stored.texts("upgraded"),
-            version_4=stored if stored.get("rules") is None else None,
         )
 
 
@@ -156,7 +151,6 @@ class Round:
                 for node in group.texts("nodes")
             }
         statuses = stored.child("statuses")
-        naming_itself = next((node for node in statuses if statuses.child(node).get("leader") == node), None)
         return cls(
             line.time_ns,
             {query: by_node for query, by_node in answers.items() if by_node},
@@ -164,7 +158,7 @@ class Round:
             stored.child("errors"),
             {_query_in(entry): entry.texts("nodes") for entry in stored.children("unexplained")},
             [freeze(key) for key in stored.array("undecided")],
-            stored.get("leader", naming_itself),  # releases before 0.10 recorded only the statuses
+            stored.get("leader"),
         )
 
     def applied(self, node: str) -> int | None:

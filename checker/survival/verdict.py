@@ -149,8 +149,6 @@ class _Judgement:
     def _gap(self) -> str | None:
         if self._was_cut_short:
             return "the run ended while it checked that the state survives"
-        if self._seen.settings.version_4 is not None:  # that release sent no commands to empty objects
-            return None
         if self._assessments and not any(self._comparison.queries_with_state(each.last) for each in self._assessments):
             return f"comparing the state proved nothing: {NO_STATE}; add a query that shows the state"
         return None

@@ -68,8 +68,6 @@ def test_a_violation_by_every_node_is_said_of_all_nodes() -> None:
     )
     stored = in_order(checked).to_json()
     assert mentions_only(stored["cause"], "All nodes", "acknowledged", "before", "disks")
-    phrase = stored["anomalies"][0]["details"]["deed"]
-    assert stored["figures"]["raft-invariants"]["deeds"] == {"I14": {phrase: {"n1": 7, "n2": 1}}}
     assert find_root_cause(Verdict.from_json(stored)).sentence == stored["cause"]
 
 

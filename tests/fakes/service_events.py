@@ -17,8 +17,6 @@ S = 10**9
 NODES = ("n1", "n2", "n3")
 Events = list[dict[str, Any]]
 ISOLATED = {"n1": ["n2", "n3"], "n2": ["n1"], "n3": ["n1"]}
-EARLIER = {"took_writes": True, "followers": "forward"}
-"""What earlier releases recorded about a failed probe."""
 STATUSES = {
     "n2": {"role": "leader", "term": 4, "applied_index": 90},
     "n3": {"role": "follower", "term": 4, "leader": "n2", "applied_index": 90},

@@ -7,6 +7,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from capsize.config import USUAL_RATE
 from capsize.history.verdict import Anomaly, Axis, Finding, Validity, Verdict, merge
 from capsize.report.text import anomaly_line, render
 from capsize.text.wrapping import WIDTH
@@ -71,8 +72,8 @@ def test_a_rate_that_was_not_reached_is_a_note_and_no_reason() -> None:
 
 
 def test_the_usual_rate_which_the_user_did_not_choose_is_a_note_only_if_hardly_anything_was_sent() -> None:
-    assert "note" not in text(verdict(True, rate={"wanted": 200.0, "asked": 16.0}))
-    assert "note    clients sent 8 operations" in text(verdict(True, rate={"wanted": 200.0, "asked": 8.0}))
+    assert "note" not in text(verdict(True, rate={"wanted": USUAL_RATE, "asked": 0.08 * USUAL_RATE}))
+    assert "note    clients sent 2 operations" in text(verdict(True, rate={"wanted": USUAL_RATE, "asked": 2.0}))
 
 
 def test_the_time_of_a_crash_stands_once_in_its_line() -> None:

@@ -16,11 +16,10 @@ from itertools import product
 
 from capsize.checker.explain.anomalies.phrases import sentence
 from capsize.checker.liveness.stall import STALLS
-from capsize.diagnosis import legacy
 from capsize.diagnosis.root_cause.answers import what_clients_saw
 from capsize.diagnosis.root_cause.consequences import DISKS, ENDS, READS, STOPPED, can_cause
 from capsize.diagnosis.root_cause.parts import plain_reasons, with_short_keys
-from capsize.diagnosis.root_cause.violations import Violation, describe, with_phrases
+from capsize.diagnosis.root_cause.violations import Violation, describe
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Axis, Verdict, facts_of
 from capsize.text.joining import joined
@@ -165,7 +164,6 @@ def first_sentence(anomaly: Anomaly) -> str:
 
 def in_order(verdict: Verdict) -> Verdict:
     """Return `verdict` with its causes before their consequences, and with the root cause's sentence as `cause`."""
-    verdict = with_phrases(verdict)
     root_cause = find_root_cause(verdict)
     anomalies = root_cause.order if len(verdict.anomalies) > 1 else verdict.anomalies
     return replace(verdict, anomalies=anomalies, cause=root_cause.sentence or None)
@@ -275,10 +273,7 @@ def _offenders(verdict: Verdict, violation: Violation, causes: Sequence[Anomaly]
 
 def _sentence(verdict: Verdict, violation: Violation, first: Anomaly, offenders: set[str]) -> str:
     """Return what the nodes did, in one sentence; for an unknown kind, what the first anomaly says."""
-    if violation.kind and legacy.is_phrase(violation.kind):
-        predicate: str | None = legacy.describe(violation.kind, violation.after, len(offenders))
-    else:
-        predicate = describe(violation, len(offenders))
+    predicate = describe(violation, len(offenders))
     if predicate is None or not offenders:
         return first_sentence(first)
     every = set(_invariant_figures(verdict).texts("nodes"))

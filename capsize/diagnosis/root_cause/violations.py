@@ -2,11 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from typing import NamedTuple
-
-from capsize.history.json_object import JsonObject
-from capsize.history.verdict import Anomaly, Verdict
 
 
 class Violation(NamedTuple):
@@ -41,30 +37,6 @@ def describe(violation: Violation, nodes: int) -> str | None:
     if violation.error:
         text += f": {violation.error}"
     return text
-
-
-def with_phrases(verdict: Verdict) -> Verdict:
-    """Add the keys "deed" and "deeds" of verdict.json, which have the violations as phrases.
-
-    Earlier releases and users' scripts read them. This release reads the facts instead.
-    """
-    figures = dict(verdict.figures)
-    of_invariants = JsonObject.of(figures.get("raft-invariants"))
-    phrases: dict[str, dict[str, JsonObject]] = {}
-    for counted in of_invariants.children("violations"):
-        if phrase := describe(Violation(counted.text("kind"), counted.text("after")), 1):
-            phrases.setdefault(counted.text("invariant"), {})[phrase] = counted.child("nodes")
-    if phrases:
-        figures["raft-invariants"] = {**of_invariants, "deeds": phrases}
-    return replace(verdict, anomalies=tuple(map(_with_phrase, verdict.anomalies)), figures=figures)
-
-
-def _with_phrase(anomaly: Anomaly) -> Anomaly:
-    if anomaly.facts is None:
-        return anomaly
-    error = JsonObject(anomaly.details).text("error")
-    phrase = describe(Violation(anomaly.facts.kind, anomaly.facts.after, error), 1)
-    return anomaly if phrase is None else replace(anomaly, details={**anomaly.details, "deed": phrase})
 
 
 AFTER: dict[str, Wording] = {

@@ -18,7 +18,7 @@ from capsize.trace.seeking_reader import Traces
 from capsize.trace.single_event import read_event
 
 ROUNDED_NS = 500_000
-"""Old verdicts have the time of a crash to the millisecond."""
+"""A verdict may have the time of a crash only to the millisecond."""
 REACH_NS = 30_000_000_000
 LOST = {
     "names": "the creation or renaming of {} (no sync of the folder had succeeded since)",

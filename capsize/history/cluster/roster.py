@@ -231,8 +231,7 @@ class Roster:
         """
         declared = JsonObject.of(next((line.value for line in self._timeline.lines("liveness")), None))
         roles = [frozenset(declared.child("roles").texts(name)) for name in declared.child("roles")]
-        without_clients = frozenset(declared.texts("without_clients"))  # all that earlier releases recorded of roles
-        roles = roles or [without_clients, self._nodes - without_clients]
+        roles = roles or [self._nodes]
         statuses = self._timeline.statuses
         outside = set[str]()
         if any(status.role == "follower" for status in statuses):

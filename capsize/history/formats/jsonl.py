@@ -46,10 +46,6 @@ def load_history(path: str | Path, *, strict: bool = True) -> History:
     return pairing.finish(History, truncated=truncated)
 
 
-read_jsonl = load_history
-"""The name that this module had for it first; programs import it."""
-
-
 def load_sound_part(path: Path) -> tuple[History, HistoryError | None]:
     """Return a run's history before the first event that breaks the rules of histories, and the error of that event.
 

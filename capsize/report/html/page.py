@@ -126,7 +126,7 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
     traces = open_traces(folder, run.facts, history)
     nodes = node_timelines(traces, notes)
     diagnosis = verdict.diagnosis
-    if diagnosis is None:  # a verdict of an earlier release
+    if diagnosis is None:  # it was stored without one
         diagnosis = diagnose(verdict, run.root_cause, traces, nodes, notes)
     summary = None
     if run.word == "invalid":

@@ -80,11 +80,6 @@ def test_a_wrong_value_is_refused_with_the_name_of_the_file(path, change, messag
         read_finding(path)
 
 
-def test_the_findings_of_hunts_of_every_release_open():
-    findings = [read_finding(path) for path in (TOP / "tests" / "compat").rglob("findings/*/finding.json")]
-    assert {finding.exact for finding in findings} == {True, False}
-
-
 def test_the_class_of_its_workload_moves_with_the_checkout(finding, tmp_path, monkeypatch):
     config = replace(finding.reproducer.config, workload=f"{tmp_path}/checkout/tests/jobs.py:Jobs")
     replace(finding, reproducer=replace(finding.reproducer, config=config)).write(tmp_path / "checkout" / "bug.json")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from service_events import NODES, S, changed, fault, history_of, judged, line, outcome, probes, vitals, writes
+from service_events import NODES, S, changed, fault, history_of, judged, line, outcome, probes, vitals
 
 from capsize.checker.liveness.duty import Duty
 from capsize.checker.liveness.progress import check_progress
@@ -153,65 +153,6 @@ def behind(word="catch-up", at_s=62, still_s=29.0):
 )
 def test_one_fact_decides_about_a_member_that_is_behind(events, expected):
     assert outcome(judged(END, events)) == expected
-
-
-N3 = probes(["n3"], 31, 61, final=True)
-KEY = changed(probes(NODES, 33, 64, final=True, key=7), f="key-probe")
-EARLIER_RUNS = {
-    "no requests": ([], "valid"),
-    "writes": (N3, "node-stalled n3"),
-    "reads": (changed(N3, f="read-probe"), "reads-stalled n3"),
-    "not final": (probes(["n3"], 31, 61), "valid"),
-    "served at last": (N3 + probes(["n3"], 61, 62, final=True, outcome="ok"), "valid"),
-    "served after the heal": (N3 + writes(["n3"], 35, 36), "unknown"),
-    "a new run, which says what is unserved": (N3 + END, "valid"),
-    "key": (KEY + line("key-writes", 65, outcome="stalled", key=7, since_ns=33 * S), "key-stalled n1 n2 n3"),
-    "key served": (KEY + line("key-writes", 65, outcome="served"), "valid"),
-    "key tried shortly": (KEY + line("key-writes", 65, outcome="stalled", key=7, since_ns=50 * S), "unknown"),
-}
-
-
-@pytest.mark.parametrize("case", EARLIER_RUNS)
-def test_a_run_of_an_earlier_release_owes_what_it_has_tried(case):
-    events, expected = EARLIER_RUNS[case]
-    assert outcome(judged(LAST_WRITE, vitals(40), events)) == expected
-
-
-def request(at_s, key, end="ok", f="write"):
-    head = {"process": 1, "f": f, "key": key, "value": 1, "node": "n1"}
-    return [head | {"type": "invoke", "time_ns": int(at_s * S)}, head | {"type": end, "time_ns": int(at_s * S) + 1}]
-
-
-def failing_key(times_s=(4, 8, 12, 16, 20), beside_s=(-0.1, 0.1), f="write", other_key=lambda at_s: 2):
-    events = request(1, 1, f=f)
-    for at_s in times_s:
-        events += request(at_s, 1, "fail", f)
-        for offset_s in beside_s:
-            events += request(at_s + offset_s, other_key(at_s + offset_s), f=f)
-    return events
-
-
-UNPROBED = {
-    "fails for good": (failing_key(), "unknown"),
-    "for just the limit": (failing_key((4, 5, 6, 7, 10)), "unknown"),
-    "for less": (failing_key((4, 5, 6, 7, 9)), "valid"),
-    "too seldom": (failing_key((4, 8, 12, 16)) + request(0.9, 2) + request(1.1, 2), "valid"),
-    "nothing served before": (failing_key(beside_s=[0.1]), "valid"),
-    "nothing served after": (failing_key(beside_s=[-0.1]), "valid"),
-    "served at last": (failing_key() + request(25, 1), "valid"),
-    "each key is written once": (failing_key(other_key=str), "valid"),
-    "may be refused": (failing_key(f="acquire"), "valid"),
-    "by hand": (failing_key() + line("phase", 0, phase="by-hand"), "valid"),
-    "probed": (failing_key() + END, "valid"),
-    "overwrites probed": (failing_key() + line("key-writes", 65), "valid"),
-    "only overwrites probed": (failing_key(f="append") + line("key-writes", 65), "unknown"),
-}
-
-
-@pytest.mark.parametrize("case", UNPROBED)
-def test_a_key_that_the_workload_could_not_write_is_unknown_without_probes(case):
-    events, expected = UNPROBED[case]
-    assert outcome(judged(events)) == expected
 
 
 def new_process(served=(), broke=False):

@@ -7,7 +7,6 @@ from typing import Any
 import pytest
 from service_events import (
     CUT,
-    EARLIER,
     ISOLATED,
     NODES,
     Events,
@@ -24,6 +23,7 @@ from service_events import (
 
 from capsize.checker.budget import Budget
 from capsize.checker.cluster.health import Health
+from capsize.checker.liveness.duty import Duty
 from capsize.checker.liveness.progress import check_progress
 from capsize.history.columns import History
 from capsize.history.verdict import Axis
@@ -218,15 +218,9 @@ def test_the_parts_of_a_stall_add_up_in_a_run_that_did_not_hold_its_faults() -> 
         ({"error": "cannot reach leader", "not_leader": True}, True),
         ({"error": "not the leader"}, False),
         ({"served_as_follower": False}, True),
-        ({**EARLIER, "error": "NotLeaderException"}, True),
-        ({**EARLIER, "error": "not the leader"}, True),
-        ({**EARLIER, "error": "cannot reach leader"}, False),
-        ({**EARLIER, "error": "no leader is known"}, False),
-        ({**EARLIER, "took_writes": False}, True),
-        ({**EARLIER, "followers": "refuse"}, True),
     ],
 )
-def test_the_wording_of_an_error_counts_only_in_earlier_runs(failure: dict[str, Any], valid: bool) -> None:
+def test_the_wording_of_an_error_does_not_count(failure: dict[str, Any], valid: bool) -> None:
     assert judged(n3_is_out(5, 25, **failure)).valid is valid
 
 
@@ -262,15 +256,8 @@ def test_a_cluster_that_answers_no_final_read_must_have_had_its_limit(
     assert Health(nodes=NODES).check(history, Budget()).axes[Axis.LIVENESS].valid == valid
 
 
-@pytest.mark.parametrize(("until_s", "valid"), [(30, "unknown"), (6, True)])
-def test_a_key_whose_writes_fail_for_good_is_unknown_without_a_probe(until_s: int, valid: object) -> None:
-    own = writes(NODES, 0, 4) + writes(NODES, 4, until_s, "fail") + writes(NODES, until_s, 30)
-    other = [event | {"key": 2, "process": event["process"] + 500} for event in writes(NODES, 0, 30)]
-    assert judged(own, other).valid == valid
-
-
 def test_keys_for_which_no_time_was_left_are_unknown() -> None:
-    left = line("key-writes", 60, keys=90, outcome="undecided", key=7, since_ns=60 * S, left=12)
+    left = line("duties", 60, owed=90, left=12)
     assert judged(probes(NODES, 31, 32, final=True, outcome="ok"), left).valid == "unknown"
 
 
@@ -295,8 +282,9 @@ LAST_WRITE = probes(["n2"], 31, 32, final=True, outcome="ok")
 
 
 def key_refuses(**failure: Any) -> Events:
-    tried = [event | {"f": "key-probe"} for event in probes(NODES, 33, 64, final=True, key=7, **failure)]
-    return LAST_WRITE + tried + line("key-writes", 65, outcome="stalled", key=7, since_ns=33 * S, other_ns=64 * S)
+    duty = Duty("write", key=7).to_json()
+    tried = [event | {"f": "key-probe"} for event in probes(NODES, 33, 64, final=True, duty=duty, **failure)]
+    return LAST_WRITE + tried + line("unserved", 65, **duty, since_ns=33 * S, other_ns=64 * S, is_certain=True)
 
 
 def reads_fail(**failure: Any) -> Events:
@@ -327,6 +315,8 @@ def test_a_client_that_broke_at_another_time_or_node_excuses_no_stall() -> None:
 
 def test_followers_that_fail_the_last_write_together_are_one_anomaly() -> None:
     served = probes(["n2"], 31, 32, final=True, outcome="ok")
+    for node in ("n1", "n3"):
+        served += line("unserved", 65, **Duty(node=node).to_json(), since_ns=30 * S, is_certain=True)
     (anomaly,) = judged(served, probes(["n1", "n3"], 31, 61, final=True), vitals(40)).anomalies
     assert (anomaly.name, anomaly.details["nodes"]) == ("node-stalled", ["n1", "n3"])
 

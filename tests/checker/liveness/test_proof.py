@@ -32,7 +32,6 @@ FOLLOWERS = statuses(MASTERS, role="follower")
     [
         ([], {}, True),
         ([], ROLES, False),
-        ([], {"without_clients": MASTERS}, False),
         (line("voters", 0.1, node="n3", voters=FIVE), ROLES, True),
         (FOLLOWERS + statuses(STORES), ROLES, False),
         (FOLLOWERS + statuses(STORES), {}, False),
@@ -88,7 +87,6 @@ def test_a_cluster_whose_masters_stay_down_need_not_recover(down, is_valid):
     ("doubt", "advice"),
     [
         ({"doubt": "unsent"}, "reconnects"),
-        ({"error": "TimeoutError: the client program did not answer `open` within 12 s"}, "reconnects"),
         ({"doubt": "may-be-refused"}, "answers_refusals"),
     ],
 )

@@ -4,7 +4,7 @@ import numpy as np
 import pytest
 from service_events import S, changed, history_of, line, probes, writes
 
-from capsize.checker.liveness.requests import UNSENT, WRITE_PROBE, Probe, Requests
+from capsize.checker.liveness.requests import WRITE_PROBE, Probe, Requests
 from capsize.checker.liveness.stall import Stall, frequent_errors
 from capsize.history.cluster.timeline import Timeline
 
@@ -27,7 +27,6 @@ def requests(*parts):
         ({"final": True}, "final", True),
         ({}, "doubt", None),
         ({"doubt": "may-be-refused"}, "doubt", "may-be-refused"),
-        ({"error": "TimeoutError: the client program did not answer `open` within 12 s"}, "doubt", UNSENT),
         ({}, "assumes", None),
         ({"assumes": "never-refused"}, "assumes", "never-refused"),
     ],

@@ -1,10 +1,8 @@
 """The verdict claims agreement only for nodes whose own state was seen."""
 
 import pytest
-from recorded_stages import OWN, SILENT, UNUSED, at, history_of, step, verdict_of
+from recorded_stages import OWN, SILENT, UNUSED, at, step, verdict_of
 
-from capsize.checker.survival.verdict import check_survival
-from capsize.history.columns import History
 from capsize.history.verdict import merge
 from capsize.report.survival_text import survival_notes
 
@@ -71,13 +69,6 @@ def tour(leaders, values, of_others=lambda value: 3):
 )
 def test_a_change_is_proved_if_both_leaders_give_their_own_value_again(steps, settings, valid):
     assert verdict_of(*steps, NO_SNAPSHOT, **{"unused": UNUSED, **settings}).valid == valid
-
-
-def test_in_an_older_history_the_leader_is_the_node_that_names_itself():
-    steps = [led(name, None, status={"leader": node}) for name, node in (("load", "n1"), ("leader-change", "n3"))]
-    history = history_of(START, *steps)
-    older = [{**line, "value": {k: v for k, v in line["value"].items() if k != "leader"}} for line in history.faults]
-    assert [check_survival(each).figures["nodes"] for each in (history, History.from_events(older))] == [0, 2]
 
 
 @pytest.mark.parametrize(

@@ -169,8 +169,6 @@ def test_an_answer_that_becomes_a_refusal_is_a_lost_element(clone, expected):
 )
 def test_an_object_is_its_own_clone_only_if_its_commands_move_the_field(old, new, values, expected):
     assert cause(old, new, control(values, key=0)) is expected
-    of_version_4 = step("control", *control(values, key=0)[1], keys=[0], watch_s=WATCH_S)
-    assert cause(old, new, of_version_4) is expected
 
 
 def test_a_field_that_two_steps_changed_and_no_command_moves_is_not_proved():

@@ -203,13 +203,6 @@ def test_the_given_rules_replace_the_recorded_ones():
     assert (check_survival(modelled).valid, check_survival(modelled, {"get": QueryRule()}).valid) == (True, False)
 
 
-@pytest.mark.parametrize(("lists", "valid"), [({"ordered": ["get"]}, False), ({"local": ["get"]}, True)])
-def test_the_settings_of_version_4_are_read(lists, valid):
-    history = history_of(lasting("load", 5, {0: ([1, 2], [2, 1])}))
-    events = [{**each, "value": {**each["value"], "rules": None, **lists}} for each in history.faults]
-    assert check_survival(History.from_events(events)).valid is valid
-
-
 # -- the anomaly ------------------------------------------------------------------------------------------------------
 def anomaly_of(old, new, start=None, name="restart", **settings):
     steps = step("start", at(0, start or {})), load(old), lasting(name, CATCH_UP_S, new, nodes=list(NODES))

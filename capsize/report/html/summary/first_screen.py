@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 
-from capsize.diagnosis.legacy import missing_in
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from capsize.report.checklist import NO_CONFIRMATION, retest_commands
@@ -75,7 +74,7 @@ def _lines(run: StoredRun, summary: Summary | None) -> dict[str, str | None]:
     return {
         "Seen": run.root_cause.sentence if run.root_cause.problems else None,
         "Why": next((reason for axis in doubtful for reason in reasons_of(verdict, axis)), None),
-        "Not tested": "; ".join(missing_in(_untested(run))),
+        "Not tested": "; ".join(_untested(run).texts("missing")),
     }
 
 
