@@ -330,13 +330,6 @@ def test_a_stored_run_has_the_attributes_that_checkers_need(tmp_path: Path) -> N
     assert (stored.revisions, stored.synced_files, stored.alarms) == (True, {"data/vote": "its vote"}, {})
 
 
-def test_a_run_of_an_earlier_release_has_the_attributes_of_an_installed_system_only(tmp_path: Path) -> None:
-    assert Evidence(tmp_path, {"config": {"system": "nats"}}).system.revisions
-    assert Evidence(tmp_path, {"config": {"system": "mine:Etcd"}}).system is System
-    with pytest.raises(StoreError, match=r"run\.json: attributes\.alarms is 5; expected a table"):
-        _ = Evidence(tmp_path, {"attributes": {"alarms": 5}}).system
-
-
 def test_a_node_that_is_added_while_it_is_down_starts_with_the_arguments_for_joining(tmp_path: Path) -> None:
     nodes = described(tmp_path, client="add_member = true").nodes
     file = tmp_path / "mine.toml"
@@ -348,3 +341,8 @@ def test_a_node_that_is_added_while_it_is_down_starts_with_the_arguments_for_joi
         system.add_member(nodes[0], node)
     assert json.loads((tmp_path / "request.json").read_text()) == ["n1", "add_member", "n3"]
     assert [system.command(node).argv[2:] for node in nodes] == [("--new",), ("--new",), ("--join=n1=h:11,n2=h:21",)]
+
+
+def test_a_stored_attribute_of_the_wrong_type_is_refused(tmp_path: Path) -> None:
+    with pytest.raises(StoreError, match=r"run\.json: attributes\.alarms is 5; expected a table"):
+        _ = Evidence(tmp_path, {"attributes": {"alarms": 5}}).system

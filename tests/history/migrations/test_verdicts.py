@@ -8,7 +8,7 @@ from capsize.diagnosis.root_cause import find_root_cause, first_sentence
 from capsize.history.migrations.verdicts import read_verdict
 from capsize.history.verdict import Anomaly, Facts, Verdict
 
-LATE = f"{ELECTED}, after it had received late pre-votes"
+LATE = "became leader without the votes of a majority, after it had received late pre-votes"
 TWO_STATES = Anomaly(
     "state-machines-differ",
     ("n2 had state hash 0xb after it applied index 7; n1 had 0xa at the same index (breaks I17, a title: §2).",),
@@ -27,10 +27,10 @@ def test_the_first_sentence_of_an_old_anomaly_is_its_root_cause() -> None:
     details = {"invariant": "I21", "node": "n1", "deed": LATE, "event": 1}
     anomaly = {
         "name": "elected-without-a-majority",
-        "because": ["n1 had one vote (breaks I21, x)."],
+        "because": ["n1 won (breaks I21, x)."],
         "details": details,
     }
-    assert find_root_cause(read_verdict({"anomalies": [anomaly]})).sentence == "n1 had one vote."
+    assert find_root_cause(read_verdict({"anomalies": [anomaly]})).sentence == "n1 won."
 
 
 def test_an_old_sentence_loses_its_invariant_and_its_hashes() -> None:
