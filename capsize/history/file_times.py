@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
+SHOWN_UNITS = {1: "ns", 10**3: "µs", 10**6: "ms", 10**9: "s"}
+
 
 @dataclass(frozen=True, slots=True)
 class FileTimes:

@@ -24,8 +24,8 @@ from capsize.history.value_table import NONE
 
 MAX_READINGS = 40
 """Each reading of the fields reads the file again."""
-MAX_OPERATIONS = 20_000
-"""The fields of events take a slow pass over the file, so a valid log with more operations only gets a note."""
+HEAD = 10_000
+"""The fields of events take a slow pass over the file, so of a valid log only so many operations are sampled."""
 
 Samples = Mapping[str, Sequence[str | None]]
 """Some values of each field, as texts."""
@@ -65,21 +65,35 @@ def question_on_expiry(log: CheckedLog, fields: Samples) -> str | None:
 
 
 def question_on_changes(log: CheckedLog) -> str | None:
-    """Ask about a field of writes or deletes, if the valid log is invalid when it says what was there before."""
-    history, own = log.history, log.history.own_fields
-    if own is None or not isinstance(log.consistency.model, Register) or log.chosen.ignores("previous"):
+    """Ask about a field of writes, deletes or cas, if the valid log is invalid when it says what was there before."""
+    history = log.history
+    if history.own_fields is None or not isinstance(log.consistency.model, Register) or log.chosen.ignores("previous"):
         return None
-    if log.format != "operations" and len(history) > MAX_OPERATIONS:
-        return None
-    rows = np.flatnonzero(history.has_f(CHANGES) & (history.columns.outcome == OK))[:SAMPLED].tolist()
-    changes = [(history[row], dict(leaves(dict(own(row))))) for row in rows]
+    columns, false = history.columns, history.table.find(False)
+    failed_cas = history.has_f(["cas"]) & (columns.result == (-1 if false is None else false))
+    for kind in (history.has_f(CHANGES), failed_cas):
+        rows = np.flatnonzero(kind & (columns.outcome == OK))[:SAMPLED].tolist()
+        changes = [(history[row], dict(leaves(dict(history.own_fields(row))))) for row in rows]
+        if changes and (question := _question_on_answers(log, changes)):
+            return question
+    return None
+
+
+def _question_on_answers(log: CheckedLog, changes: Sequence[tuple[Operation, Mapping[str, str]]]) -> str | None:
+    history = log.history
+    only_cas = changes[0][0].f == "cas"
+    unread = open_fields(log, len(history) if log.format == "operations" else HEAD)
     unchecked = (name for _, fields in changes for name in fields if name.startswith(history.unchecked_answers))
-    for name in dict.fromkeys([*open_fields(log), *unchecked]):
+    for name in dict.fromkeys([*unread, *unchecked]):
         given = [(op, fields[name]) for op, fields in changes if name in fields]
-        answers = [(op, text) for op, text in given if op.f == "delete" or text != str(op.value)]
+        answers = [(op, text) for op, text in given if op.f == "delete" or not _repeats_argument(op, text)]
         flags = {plain(text) for op, text in answers if op.f == "delete"}
         is_flag = flags <= TRUTHS.keys() and not flags.isdisjoint(DENIALS)
-        if is_flag and (part_of(name) == "found" or all(op.f == "delete" for op, _ in answers)):
+        if only_cas:
+            if not _are_found_values(history, answers):
+                continue
+            part, meaning = "previous", "the value that the cas found"
+        elif is_flag and (part_of(name) == "found" or all(op.f == "delete" for op, _ in answers)):
             part, meaning = "found", "whether the key existed"
         elif _are_earlier_values(history, name, answers):
             part, meaning = "previous", "the value that was replaced"
@@ -87,10 +101,21 @@ def question_on_changes(log: CheckedLog) -> str | None:
             continue
         if part not in log.chosen.fields and log.is_invalid(log.read_again([(part, name)], {})):
             return (
-                f"answers of writes are not checked, and the verdict depends on {name!r}; if it says {meaning}, add "
-                f"{option(part, name)}; if not, --field ignore=previous"
+                f"answers of {'cas' if only_cas else 'writes'} are not checked, and the verdict depends on {name!r}; "
+                f"if it says {meaning}, add {option(part, name)}; if not, --field ignore=previous"
             )
     return None
+
+
+def _repeats_argument(op: Operation, text: str) -> bool:
+    return text in map(str, op.value if op.f == "cas" and isinstance(op.value, tuple) else [op.value])
+
+
+def _are_found_values(history: History, answers: Sequence[tuple[Operation, str]]) -> bool:
+    """Return whether the answers of cas are values that were written; one other may be the word for nothing."""
+    texts = {text for _, text in answers}
+    others = texts - set(map(str, written_values(history)))
+    return len(others) < min(2, len(texts))
 
 
 def _are_earlier_values(history: History, name: str, answers: Sequence[tuple[Operation, str]]) -> bool:
@@ -117,26 +142,31 @@ def _readings(log: CheckedLog, fields: Samples) -> Iterator[list[tuple[str, str]
     yield from ([(first, one), ("scope", other)] for one, other in combinations(keys, 2))
 
 
-def open_fields(log: CheckedLog) -> dict[str, list[str | None]]:
-    """Return the fields whose meaning neither an option nor the table of names settles, with a sample of values."""
-    history, chosen = log.history, log.chosen
-    own, has_keys = history.own_fields, bool(history.columns.key.any())
-    rows = range(0, len(history), len(history) // (2 * SAMPLED) + 1)
+def open_fields(log: CheckedLog, head: int | None = None) -> dict[str, list[str | None]]:
+    """Return the fields whose meaning neither an option nor the table of names settles, with a sample of values.
+
+    `head`: sample only so many operations from the start.
+    """
+    history = log.history
+    own, count = history.own_fields, min(len(history), head or len(history))
+    rows = range(0, count, count // (2 * SAMPLED) + 1)
     samples = [] if own is None else [dict(leaves(dict(own(row)))) for row in rows]
     sampled = dict.fromkeys(name for sample in samples for name in sample)
-    fields: dict[str, list[str | None]] = {}
     outer = {name.partition(".")[0] for name in sampled if "." in name}
-    for name in [*sampled, *(name for name in history.unread if name not in outer)]:
-        values = [sample.get(name) for sample in samples]
-        given = [value for value in values if value is not None]
-        is_shared_id = not has_keys and plain(name.rpartition(".")[2]) == "id" and len(set(given)) < len(given)
-        part = None if is_further_name(name) and name in history.unread else part_of(name)
-        is_unknown = part in (None, "outcome", "error") or ("." in name and part in ("key", "value", "result"))
-        is_read = any(f"{name}.".startswith(f"{path}.") for path in chosen.paths)
-        is_settled = is_read or chosen.ignores(name) or only_describes(name, given, has_keys=has_keys)
-        if (is_unknown or is_shared_id) and not is_settled:
-            fields[name] = values
-    return fields
+    names = [*sampled, *(name for name in history.unread if name not in outer)]
+    fields = {name: [sample.get(name) for sample in samples] for name in names}
+    return {name: values for name, values in fields.items() if _is_open(log, name, values)}
+
+
+def _is_open(log: CheckedLog, name: str, values: Sequence[str | None]) -> bool:
+    chosen, has_keys = log.chosen, bool(log.history.columns.key.any())
+    given = [value for value in values if value is not None]
+    is_shared_id = not has_keys and plain(name.rpartition(".")[2]) == "id" and len(set(given)) < len(given)
+    part = None if is_further_name(name) and name in log.history.unread else part_of(name)
+    is_unknown = part in (None, "outcome", "error") or ("." in name and part in ("key", "value", "result"))
+    is_read = any(f"{name}.".startswith(f"{path}.") for path in chosen.paths)
+    is_settled = is_read or chosen.ignores(name) or only_describes(name, given, has_keys=has_keys)
+    return (is_unknown or is_shared_id) and not is_settled
 
 
 def _may_be_keys(values: Sequence[str | None]) -> bool:

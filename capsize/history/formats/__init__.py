@@ -58,6 +58,7 @@ _EDN_STARTS = re.compile(rb":(?:start|call|invoke|beg[ia]n)[\w-]* [\d#\"]")
 _EDN_EVENT = re.compile(rb":type\s+:(?:invoke|info)")
 _EVENT = re.compile(rb':\s*":?invoke"|"type"\s*:\s*":?info"', re.IGNORECASE)
 _OF_EVENTS = [re.compile(rb'":?%b"\s*:' % name) for name in (b"process", b"type", b"f")]
+_BARE_TRANSACTION = re.compile(rb'\{\s*":?type"\s*:\s*":?ok"\s*,\s*":?value"\s*:\s*\[\s*\[[^{}]*\}')
 _DBCOP = re.compile(
     rb'\s*(?:(?:\[\s*){2}\{|\[?\s*\{\s*"(?:params"\s*:\s*\{\s*"id"|data"\s*:\s*\[\s*\[|'
     rb'events"\s*:\s*\[\s*(?:\[|\{\s*"(?:Read|Write|write)")))'
@@ -153,6 +154,7 @@ def recognise(path: Path, chosen: Chosen | None = None, *, known_names: bool = F
         if _DBCOP.match(head):
             return "dbcop"
         events = all(name.search(head) for name in _OF_EVENTS) or known_names or b'"capsize"' in first
+        events = events or (_BARE_TRANSACTION.search(head) and not _EVENT.search(head))
         return "json" if events and (_EVENT.search(head) or not _STARTS.search(head)) else "operations"
     if head.startswith(b"JEPSEN") or path.suffix == ".fressian":
         problem = "Jepsen's binary format, which capsize cannot read; expected history.edn or history.txt"

@@ -19,7 +19,7 @@ from capsize.history.assembly.own_events import Event, add_events
 from capsize.history.assembly.pairing import Pairing
 from capsize.history.columns import History
 from capsize.history.formats.blocks import in_blocks
-from capsize.history.formats.jepsen.edn_values import MICRO
+from capsize.history.formats.jepsen.edn_values import MICRO, is_transaction
 from capsize.history.formats.jepsen.events import events_of_maps, read_jepsen_events
 from capsize.history.formats.json_text import json_values
 from capsize.history.formats.jsonl import check_history_version
@@ -100,18 +100,23 @@ def _events(path: Path, chosen: Chosen, omitted: Omissions, *, own: bool) -> Ite
         if number == 0 and "capsize" in given:
             check_history_version(given, f"{path}:{line}")
         elif (event := names.renamed(given, line)) is not None:
-            if not all(name in event for name in _NEEDED):
+            if not all(name in event for name in _NEEDED) and (own or not _is_bare_transaction(event)):
                 problem = f"an object with {', '.join(map(repr, list(given)[:6])) or 'nothing'}"
                 raise HistoryError(f"{problem}; {_EXPECTED}", where=f"{path}:{line}")
-            event["process"] = _process(event["process"])
+            event |= {name: _integer(event[name]) for name in ("process", "time_ns") if name in event}
             yield line, event
 
 
-def _process(process: Any) -> Any:
-    """Return a process as an integer if it was written as text or as a float."""
-    if isinstance(process, str) and _WHOLE.match(process):
-        return int(process)
-    return int(process) if isinstance(process, float) and process.is_integer() else process
+def _is_bare_transaction(event: Event) -> bool:
+    """Return whether an event is a transaction, which needs neither `f` nor `process`."""
+    return "type" in event and is_transaction(_value(event.get("value")))
+
+
+def _integer(item: Any) -> Any:
+    """Return a process or a time as an integer if it was written as text or as a float."""
+    if isinstance(item, str) and _WHOLE.match(item):
+        return int(item)
+    return int(item) if isinstance(item, float) and item.is_integer() else item
 
 
 def _as_jepsen(event: Mapping[str, Any]) -> dict[str, Any]:

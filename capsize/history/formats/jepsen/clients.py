@@ -34,10 +34,6 @@ class Clients:
         """Return the events of clients. An event without a time gets its line instead. Raises HistoryError."""
         if not self._named or set(map(type, events.process)) - {int, str} or None in events.type:
             events.process = list(map(self._process, events.line, events.process, events.type))
-        if set(map(type, events.time_ns)) - {int, type(None)}:
-            at = next(at for at, time in enumerate(events.time_ns) if time is not None and type(time) is not int)
-            problem = f"time is {events.time_ns[at]}; expected an integer (nanoseconds), or no :time at all"
-            raise self._pairing.error(problem, events.line[at])
         if "info" in events.type or NEMESIS_PROCESS in events.process:
             events = self._without_others(events)
         if None in events.time_ns:

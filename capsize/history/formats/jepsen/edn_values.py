@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, TypeGuard
 
 from capsize.history.columns import History
@@ -20,22 +20,24 @@ class Form:
 
     independent   [key value], from `jepsen.independent`; a cas may be [key old new]
     versioned     [version value], from tests of etcd; the version is ignored
+    time_unit_ns  the assumed unit of times with a fraction; 0 if all times are whole
     """
 
     independent: bool = False
     versioned: bool = False
+    time_unit_ns: int = 0
 
     def refuse_other(self, f: str, key: Any, value: Any) -> None:
         """Raise OtherForm if a request shows that the file has another form."""
         if not self.independent and key is None:
             pair = is_vector(value) and len(value) == 2 and value[0] is not None and value[1] is None
             if (pair and f in _OF_A_KEY) or (f == "cas" and is_vector(value) and len(value) == 3):
-                raise OtherForm(Form(independent=True, versioned=self.versioned))
+                raise OtherForm(replace(self, independent=True))
         if not self.versioned and f in ("read", "get") and is_vector(value) and len(value) == 2:
             if _unknown(value):
-                raise OtherForm(Form(independent=self.independent, versioned=True))
+                raise OtherForm(replace(self, versioned=True))
             if not self.independent and _unknown(value[1]):
-                raise OtherForm(Form(independent=True, versioned=True))
+                raise OtherForm(replace(self, independent=True, versioned=True))
 
 
 class OtherForm(Exception):

@@ -16,6 +16,7 @@ from typing import Any
 from capsize.errors import HistoryError
 from capsize.history.assembly.pairing import Events, Pairing
 from capsize.history.columns import History
+from capsize.history.file_times import SHOWN_UNITS
 from capsize.history.formats.jepsen.clients import NO_PROCESS, Clients
 from capsize.history.formats.jepsen.drains import without_drains
 from capsize.history.formats.jepsen.edn_answers import KeyAnswered, in_edn, with_answers_separated
@@ -28,7 +29,9 @@ from capsize.history.formats.jepsen.edn_values import (
     names_keys,
     old_and_new,
 )
+from capsize.history.formats.jepsen.event_times import with_whole_times
 from capsize.history.formats.jepsen.faults import convert_nemesis_events
+from capsize.history.formats.jepsen.only_answers import OnlyAnswers
 from capsize.history.formats.mapping.event_errors import answer_to_no_key, found_no_key
 from capsize.history.formats.mapping.event_fields import Settled
 from capsize.history.formats.mapping.omissions import Omissions
@@ -85,11 +88,11 @@ def _read(path: Path, blocks: Iterable[Events], form: Form, chosen: Chosen, omit
     """Return the history whose values have this form. Raises OtherForm, or HistoryError."""
     pairing = Pairing(str(path))
     clients, values = Clients(pairing), _Values(pairing, form, chosen, omitted)
-    empty = True
+    only_answers, empty = OnlyAnswers(pairing), True
     for events in blocks:
         empty = empty and not events
         try:
-            values.add(clients.select(events))
+            values.add(clients.select(with_whole_times(only_answers.with_calls(events), form, pairing)))
         except RecursionError:
             problem = "a value nested too deep, here or below; expected a number, a string or a short vector"
             raise pairing.error(problem, events.line[0]) from None
@@ -97,6 +100,9 @@ def _read(path: Path, blocks: Iterable[Events], form: Form, chosen: Chosen, omit
         raise HistoryError("no operation; expected maps with :process, :type, :f and :value", where=f"{path}:1")
     clients.refuse_onlookers()
     history = pairing.finish(History, timed=clients.timed)
+    history.sessions_only = bool(only_answers.applies)
+    if form.time_unit_ns:
+        history.assumed_unit = SHOWN_UNITS[form.time_unit_ns]
     if not form.independent and names_keys(history):
         raise OtherForm(replace(form, independent=True))
     try:

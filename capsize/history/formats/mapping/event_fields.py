@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 
 from capsize.errors import HistoryError, UsageError
 from capsize.history.formats.append_answers import OWN_FIELD
+from capsize.history.formats.jepsen.edn_values import is_transaction
 from capsize.history.formats.mapping.event_errors import DENIED_LOOKUPS, LOOKUPS, answer_to_no_key
 from capsize.history.formats.mapping.field_names import is_further_name, part_of
 from capsize.history.formats.mapping.omissions import Omissions, shown
@@ -94,6 +95,8 @@ class EventNames:
             return False
         kind = str(event.get("type")).removeprefix(":")
         self._nameless = self._nameless or kind == "invoke"
+        if kind == "info" and is_transaction(event.get("value")):  # it has no call
+            return False
         if kind in ("invoke", "ok", "fail") or (self._nameless if kind == "info" else "f" in event):
             return False
         self.omitted.skipped.append(line)
@@ -179,6 +182,7 @@ class EventNames:
             if f == "cas" and chosen.answers:
                 named["value"] = self._expecting_nothing(named.get("value"))
             return
+        answer = named.get("result", named.get("value"))
         if ("value" in chosen.fields and "result" in chosen.fields) or (f == "cas" and old is not named):
             named.pop("value", None)
         elif "value" in chosen.fields and "result" not in named:
@@ -194,6 +198,8 @@ class EventNames:
         if named.get("type") in ("ok", ":ok") and meaning not in ("nothing", "false"):
             self._read_answer(named, f, before, line)
         self._settle(named, f, chosen.error(named.get("error")), None, word=named.get("error"))
+        if f == "cas" and named.get("type") == "ok" and _is_false(named.get("result")):
+            self._read_found_value(named, before.get("previous"), answer)
         if "error" in chosen.fields and named.get("type") in ("ok", ":ok") and f in _CONFIRMING:
             self._refuse_open_error(named.get("error"), f, line)
         if named.get("type") == "info" and not was_info:
@@ -202,6 +208,16 @@ class EventNames:
             answer = named.pop("result")
             if named.get("type") in ("ok", ":ok") and (f not in _CONFIRMING or type(answer) is Settled):
                 named["value"] = answer
+
+    def _read_found_value(self, named: dict[str, Any], previous: Any, answer: Any) -> None:
+        """Give a cas that did not swap the value that it found, or note an answer that may be this value."""
+        if self.chosen.ignores("previous"):
+            return
+        if previous is not None:
+            self._answer_is(named, fields_result(previous, False))
+        elif answer is not None and not isinstance(answer, bool | list | tuple) and self.chosen.answer(answer) is None:
+            self.omitted.add_answer("cas", answer)
+            self.omitted.answer_fields.update(dict.fromkeys(("value", "result", "output")))
 
     def _refuse_open_error(self, error: Any, f: str, line: int) -> None:
         """Raise HistoryError if the field that the user named as the error contradicts an ok event."""
@@ -339,6 +355,10 @@ class EventNames:
                 f"this cas has no answer, but others have one; say what it means: {open_word(None, 'true', 'false')}"
             )
             raise HistoryError(problem, where=f"{self.path}:{self._cas_lines[False]}")
+
+
+def _is_false(result: Any) -> bool:
+    return (result.answer if type(result) is Settled else result) is False
 
 
 def _confirms(answer: Any, value: Any) -> bool:

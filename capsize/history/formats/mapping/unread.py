@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from functools import cache
 from itertools import islice
 from pathlib import Path
 from typing import Any
@@ -35,19 +34,30 @@ def with_omissions(history: History, path: Path, kind: Kind, chosen: Chosen, omi
 def fields_by_line(
     history: History, path: Path, kind: Kind, chosen: Chosen, wanted: Callable[[str], bool]
 ) -> Callable[[int], Mapping[str, Any]]:
-    """Return the function that gives the `wanted` fields of an operation. Its first call reads the file again."""
+    """Return the function that gives the `wanted` fields of an operation. It reads the file as far as necessary."""
     first_lines, last_lines = history.first_lines, history.last_lines
+    found, times = dict[int, dict[str, Any]](), Counter[int]()
+    records: Iterator[tuple[int, Any]] | None = None
+    reached = 0
 
-    @cache
-    def records() -> dict[int, dict[str, Any]]:
-        found, times = dict[int, dict[str, Any]](), Counter[int]()
-        for line, record in records_of(path, kind, chosen):
+    def fields_at(wanted_line: int) -> dict[str, Any]:
+        nonlocal records, reached
+        records = records or iter(records_of(path, kind, chosen))
+        while reached <= wanted_line and (entry := next(records, None)) is not None:
+            reached, record = entry
             fields: dict[str, Any] = record if isinstance(record, dict) else {"record": record}
-            found[line] = {name: item for name, item in fields.items() if wanted(name) and item not in (None, "")}
-            times[line] += 1
-        return {line: fields for line, fields in found.items() if times[line] == 1}
+            found[reached] = {name: item for name, item in fields.items() if wanted(name) and item not in (None, "")}
+            times[reached] += 1
+        return found[wanted_line] if times[wanted_line] == 1 else {}
 
-    return lambda row: records().get(int(last_lines[row]), {}) | records().get(int(first_lines[row]), {})
+    return lambda row: _both(
+        fields_at(int(first_lines[row])), fields_at(int(last_lines[row])), history.unchecked_answers
+    )
+
+
+def _both(call: dict[str, Any], answer: dict[str, Any], of_answers: Sequence[str]) -> dict[str, Any]:
+    """Return the fields of both lines. The call's come first, except for those that hold answers."""
+    return answer | call | {name: item for name, item in answer.items() if name in of_answers}
 
 
 def leaves(fields: dict[str, Any]) -> Iterator[tuple[str, str]]:

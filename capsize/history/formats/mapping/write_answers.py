@@ -133,17 +133,19 @@ class _WriteAnswers:
             advice = f"if it is the value before, add {option('previous', name)}"
             self.omitted.other.append(f"not checked: {name!r}, because no client wrote its values; {advice}")
             return set()
-        echoes = {
-            f
-            for f in with_values - {"delete"}
-            if all(self._previous(row) == self._cell("value", row) for row in given[f])
-        }
+        echoes = {f for f in with_values - {"delete"} if all(self._repeats_argument(row) for row in given[f])}
         reporting = (with_values or set(given)) - echoes
         for f in given.keys() - reporting - echoes - {"cas"}:
             self.omitted.other.append(
                 f"not checked: {self.names['previous']!r} is empty for every {f}, so it is no answer there"
             )
         return reporting
+
+    def _repeats_argument(self, row: int) -> bool:
+        """Return whether the field for the previous value only has the value to write. A cas may leave it empty."""
+        previous, value = self._previous(row), self._cell("value", row)
+        is_cas = self.history.words[self.history.columns.f.item(row)] == "cas" and isinstance(value, tuple)
+        return previous == value or (is_cas and (previous is None or value[1:] == (previous,)))
 
     def _with_found(self, by_operation: Mapping[str, list[int]]) -> set[str]:
         """Return the operations whose flag says whether the key existed: not those for which it is always the same."""

@@ -83,7 +83,7 @@ class Answers:
             return np.zeros(len(self.table), dtype=bool)
         rows: Mask = (ends.changes | ends.swaps) & (parts["previous"] != NO_FIELD)
         if ends.answers_have_previous:
-            parts["previous"] = only(self.result, ~filled(ends.truth))
+            parts["previous"] = self.result.copy()
             rows &= ~filled(ends.truth) | ends.swaps
         if ends.answers_have_previous or ends.names["previous"] == ends.names.get("value"):
             self.result[rows] = None
@@ -167,6 +167,7 @@ class Answers:
         if ends.chosen.ignores("previous"):
             self.result[done] = None
             return
+        found = self._found_by_failed_cas()
         if "found" in ends.names:
             self.unchecked[ends.names["found"]] = only(ends.found, done)
         old = self.parts["old"] if "old" in self.parts and ends.names["old"] != ends.names.get("previous") else None
@@ -180,6 +181,18 @@ class Answers:
                 ends.omitted.answer_fields[name] = None
             for f, times in self.f.counted(rows).items() if cells is old else ():
                 ends.omitted.add_answer(f, cells[first(rows)], times)
+        if found.any():
+            name = self._answer_field
+            self.unchecked[name] = np.where(found, self.result, self.unchecked.get(name, empty_cells(len(found))))
+            ends.omitted.answer_fields[name] = None
+            ends.omitted.add_answer("cas", self.result[first(found)], int(found.sum()))
+
+    def _found_by_failed_cas(self) -> Mask:
+        """Return the cas that did not swap, and whose answer says more than that, and more than their argument."""
+        ends = self.ends
+        rows: Mask = ends.swaps & (ends.outcome == OK) & among(ends.truth, {False}) & filled(self.result)
+        rows[rows] = ~among(self.result[rows], NULLS) & (self.result[rows] != self.value[rows])
+        return rows
 
     @property
     def _answer_field(self) -> str:

@@ -108,6 +108,8 @@ def layout_of(table: LogTable, chosen: Chosen) -> Layout:
                 strange.append(name)
             else:
                 _assign(layout, part, name)
+    layout.unread += [name for part, name in layout.twice if part in chosen.fields]  # such as `type` beside `op`
+    layout.twice = [(part, name) for part, name in layout.twice if part not in chosen.fields]
     for name in responses:  # beside an invocation, it is its end; else a duration, or an answer
         invoked = RESPONSE.match(plain(name)) and _INVOKED.search(plain(names.get("start", "")))
         if invoked and "end" not in names:

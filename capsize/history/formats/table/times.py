@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 import re
 import sys
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
@@ -19,7 +19,8 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
-from capsize.history.file_times import FileTimes
+from capsize.errors import HistoryError
+from capsize.history.file_times import SHOWN_UNITS, FileTimes
 from capsize.history.formats.mapping.field_names import unit_of
 from capsize.history.formats.mapping.options import Chosen, blank, option
 from capsize.history.formats.mapping.vocabulary import NULLS, UNITS, Part
@@ -60,7 +61,6 @@ _LONGEST = 10**18
 """The longest time that a log may span. Even in nanoseconds, this is over 30 years."""
 _EPOCH = 10**9
 """Smaller numbers are no times since 1970."""
-_SHOWN_UNITS = {1: "ns", 10**3: "µs", 10**6: "ms", 10**9: "s"}
 _YEAR_NS = 365 * 24 * 3600 * 10**9
 """Later times count from another beginning than that of the run."""
 
@@ -80,6 +80,8 @@ PEEKED = 2000
 
 Numbers = npt.NDArray[Any]
 """Integers or floats."""
+Error = Callable[[int, str], HistoryError]
+"""Returns the error for a problem in a row."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -121,7 +123,7 @@ def read_times(table: LogTable, parts: Parts, names: dict[Part, str], chosen: Ch
     _refuse_units(table, times, count)
     earliest, latest = times[[times.argmin(), times.argmax()]].tolist()
     certain = max(unit, end_unit) or (1 if _ISO.match(samples[0]) or _TIME_OF_DAY.match(samples[0]) else 0)
-    factor = certain or _nanoseconds(earliest, latest)
+    factor = certain or likely_unit_ns(earliest, latest)
     if not (latest - earliest) * factor <= _LONGEST:
         raise table.error(0, f"times from {earliest} to {latest}; expected those of one run")
     began = earliest if earliest < 0 or earliest * factor > _YEAR_NS else 0
@@ -142,7 +144,7 @@ def read_times(table: LogTable, parts: Parts, names: dict[Part, str], chosen: Ch
         row = first(early)
         (start,), (end,) = unpacked(starts[[row]]), unpacked(ends[[row]])
         raise table.error(row, f"ends at {end}, before its start at {start}; expected a later time")
-    return Times(passed[:count], finished, "" if certain else _SHOWN_UNITS[factor], form)
+    return Times(passed[:count], finished, "" if certain else SHOWN_UNITS[factor], form)
 
 
 def _have_ends(ends: Cells) -> Mask:
@@ -171,7 +173,7 @@ def _form(cells: Sequence[str], began: float, unit_ns: int, *, named: bool) -> F
         offset = datetime.fromisoformat(f"{match[1]}{match[3] or 'Z'}".upper()).utcoffset() or timedelta()
         return FileTimes(int(began) + int(offset.total_seconds()) * 10**9, 10**9, "", min(decimals, 9), date=True)
     decimals = min(decimals, len(str(unit_ns)) - 1)
-    return FileTimes(int(Fraction(began) * unit_ns), unit_ns, _SHOWN_UNITS.get(unit_ns, "") if named else "", decimals)
+    return FileTimes(int(Fraction(began) * unit_ns), unit_ns, SHOWN_UNITS.get(unit_ns, "") if named else "", decimals)
 
 
 def _durations(table: LogTable, column: Cells, name: str, unit: int) -> Ints:
@@ -190,7 +192,7 @@ def _durations(table: LogTable, column: Cells, name: str, unit: int) -> Ints:
     return np.array(took, dtype=np.int64)[codes]
 
 
-def _nanoseconds(first: float, last: float) -> int:
+def likely_unit_ns(first: float, last: float) -> int:
     """Return the likely length of a unit that no name has. It only scales what a report shows."""
     if isinstance(first, float) or first > _EPOCH:
         return next((unit for unit in (10**9, 10**6, 10**3) if last * unit < 1 << 62), 1)
@@ -212,10 +214,10 @@ def _numbers(table: LogTable, cells: Cells, rows: Ints) -> Numbers:
         with suppress(ValueError):
             return usual_instants(cells, cells[0].decode())
         cells = unpacked(cells)
-    return _parsed(table, cells.tolist(), rows) if cells.dtype == object else cells
+    return parse_times(table.error, cells.tolist(), rows) if cells.dtype == object else cells
 
 
-def _parsed(table: LogTable, items: list[Any], rows: Ints) -> Numbers:
+def parse_times(error: Error, items: list[Any], rows: Ints) -> Numbers:
     """Return the times in cells. Raises HistoryError unless all have the same form."""
     kinds = set(map(type, items))
     if kinds <= {int, str}:
@@ -225,29 +227,29 @@ def _parsed(table: LogTable, items: list[Any], rows: Ints) -> Numbers:
         return floats
     cells: list[str] = items if kinds == {str} else list(map(str, items))
     if _ISO.match(cells[0]) and not _INTEGER.match(cells[0]):
-        return _instants(table, cells, rows)
+        return _instants(error, cells, rows)
     if all(map(_TIME_OF_DAY.match, cells)):
-        times = _instants(table, [f"{_SOME_DAY}{cell}" for cell in cells], rows)
+        times = _instants(error, [f"{_SOME_DAY}{cell}" for cell in cells], rows)
         if times.max() - times.min() > _HALF_A_DAY_NS:
-            raise table.error(0, f"times from {min(cells)} to {max(cells)} may pass midnight; expected them with dates")
+            raise error(0, f"times from {min(cells)} to {max(cells)} may pass midnight; expected them with dates")
         return times
     if all(map(_WHOLE.match, cells)) and not any(map(_THOUSANDS.match, cells)):  # as tables of floats write them: 10.0
         return cells_of(int(cell.replace(",", ".").partition(".")[0]) for cell in cells)
     plain = next(filter(_INTEGER.match, cells), None)
     if plain and all(_INTEGER.match(cell) or _THOUSANDS.match(cell) for cell in cells):
         problem = f"times like {plain} and {next(filter(_THOUSANDS.match, cells))}"
-        raise table.error(0, f"{problem}: thousands or decimals? Expected numbers without separators")
+        raise error(0, f"{problem}: thousands or decimals? Expected numbers without separators")
     if all(map(_NUMBER.match, cells)):
         if shortened := next((cell for cell in cells if "E" in cell and lost_digits(cell)), None):
-            raise table.error(
+            raise error(
                 rows[cells.index(shortened)], f"time {shortened}, shortened by a spreadsheet; expected all digits"
             )
         return np.array([float(cell.replace(",", ".")) for cell in cells])
     odd = next(at for at, cell in enumerate(cells) if not _NUMBER.match(cell))
-    raise table.error(rows[odd], f"time {cells[odd]!r}; {_EXPECTED}")
+    raise error(rows[odd], f"time {cells[odd]!r}; {_EXPECTED}")
 
 
-def _instants(table: LogTable, cells: Sequence[str], rows: Ints) -> Numbers:
+def _instants(error: Error, cells: Sequence[str], rows: Ints) -> Numbers:
     """Return ISO 8601 times in nanoseconds since 1970. All must have a zone, or none."""
     with suppress(ValueError):
         return usual_instants(cells, cells[0])
@@ -261,6 +263,6 @@ def _instants(table: LogTable, cells: Sequence[str], rows: Ints) -> Numbers:
         except ValueError:
             moment = None
         if moment is None or len(zoned) > 1:
-            raise table.error(row, f"time {cell!r}; {_EXPECTED}")
+            raise error(row, f"time {cell!r}; {_EXPECTED}")
         times.append(int(moment.timestamp()) * 10**9 + int((fraction or "")[:9].ljust(9, "0")))
     return cells_of(times)

@@ -19,6 +19,7 @@ from capsize.cli import invoke
 from capsize.errors import HistoryError
 from capsize.history.columns import History
 from capsize.history.formats import read_history, recognise
+from capsize.history.formats.mapping.options import parse_chosen
 from capsize.history.formats.mapping.vocabulary import DESCRIBING, FIELDS, FURTHER_NAMES, KEY_LIKE, PLACES, WORDS
 from tests.checker.oracles import OBJECTS
 from tests.checker.random_lines import bent, right_lines
@@ -380,3 +381,9 @@ def test_a_duration_replaces_the_start_or_the_end(tmp_path: Path) -> None:
         (tmp_path / "history").write_text(f"op,value,{head}\nwrite,1,{rows[0]}\nread,1,{rows[1]}\n")
         spans.append([(op.call_ns, op.return_ns) for op in read_history(tmp_path / "history")])
     assert spans == [[(10_000_000, 25_000_000), (30_000_000, 40_000_000)]] * 3
+
+
+def test_an_option_for_the_outcome_settles_a_column_called_type(tmp_path: Path) -> None:
+    (tmp_path / "log.csv").write_text("type,op,value,status,start,end\nrequest,write,1,timeout,1,2\n")
+    history = read_history(tmp_path / "log.csv", chosen=parse_chosen(["outcome=status"]))
+    assert [op.outcome for op in history] == ["info"]
