@@ -41,14 +41,7 @@ def invoke(arguments: list[str]) -> int:
         return COULD_NOT_RUN
 
 
-SIMPLE = {"-q": "quiet", "--quiet": "quiet", "--json": "as_json"}
-"""Options of `capsize check` that need no parser."""
-
-
 def _run(arguments: list[str]) -> int:
-    paths = [argument for argument in arguments[1:] if argument not in SIMPLE]
-    if arguments[0] == "check" and paths and not any(argument.startswith("-") for argument in paths):
-        return _check(paths, {SIMPLE[argument] for argument in arguments if argument in SIMPLE})
     import click
 
     from capsize.cli.commands import command_line
@@ -64,18 +57,6 @@ def _run(arguments: list[str]) -> int:
     if sys.stdout is not None:
         sys.stdout.flush()
     return result if isinstance(result, int) else 0
-
-
-def _check(paths: list[str], flags: set[str]) -> int:
-    """Check files without click: importing it takes a third of the time that a small history needs."""
-    from pathlib import Path
-
-    from capsize.cli.check_output import check_and_print
-
-    code = check_and_print([Path(path) for path in paths], as_json="as_json" in flags, quiet="quiet" in flags)
-    if sys.stdout is not None:
-        sys.stdout.flush()
-    return code
 
 
 def _problem(error: click.UsageError) -> str:

@@ -7,7 +7,6 @@ processes would write their error messages into it.
 
 from __future__ import annotations
 
-import codecs
 import contextlib
 import errno
 import os
@@ -17,9 +16,6 @@ from typing import Any, TextIO, cast
 
 from capsize.errors import CapsizeError
 from capsize.masking import masked
-
-SIGNS = {"·": "-", "…": "...", "→": "->", "×": "x", "–": "-", "’": "'"}
-"""The non-ASCII signs in capsize's own texts, and their replacements on an ASCII terminal."""
 
 
 class AnswerLost(CapsizeError):
@@ -87,17 +83,16 @@ class Stream:
 
 @contextlib.contextmanager
 def guarded() -> Generator[None, None, None]:
-    """Guard stdout and stderr in this block; characters that their encoding lacks are replaced."""
+    """Guard stdout and stderr in this block; characters that their encoding lacks are escaped."""
     for number in (0, 1, 2):
         try:
             os.fstat(number)
         except OSError:
             os.open(os.devnull, os.O_RDWR)  # gets the lowest free number, which is this one
     before = sys.stdout, sys.stderr
-    codecs.register_error("capsize", _replacement)
     for stream in before:
         with contextlib.suppress(AttributeError, ValueError):  # not a TextIOWrapper, or closed
-            cast(Any, stream).reconfigure(errors="capsize")
+            cast(Any, stream).reconfigure(errors="backslashreplace")
     sys.stdout = cast(TextIO, Stream(before[0], needed=True))
     sys.stderr = cast(TextIO, Stream(before[1], needed=False))
     try:
@@ -133,11 +128,3 @@ def adapters_print_to_stderr() -> Generator[Callable[[str], None], None, None]:
                     os.dup2(2, 1)
 
         yield answer
-
-
-def _replacement(error: UnicodeError) -> tuple[str | bytes, int]:
-    assert isinstance(error, UnicodeEncodeError)
-    sign = error.object[error.start]
-    if sign in SIGNS:
-        return SIGNS[sign], error.start + 1
-    return codecs.backslashreplace_errors(error)

@@ -8,7 +8,6 @@ store/register/20261123T101502Z-s7/  run.json history.jsonl schedule.json verdic
 
 from __future__ import annotations
 
-import codecs
 import json
 import os
 import re
@@ -20,6 +19,7 @@ from typing import TYPE_CHECKING, Any
 from capsize.errors import StoreError, UsageError
 from capsize.history.versions import FIRST, VERSIONS, check_version
 from capsize.masking import Reach, masked
+from capsize.text.decoding import decode, describe
 
 if TYPE_CHECKING:
     from datetime import datetime
@@ -166,14 +166,13 @@ def read_given(path: Path, flag: str) -> str:
             data = file.read(MAX_INPUT_BYTES + 1)
         if len(data) > MAX_INPUT_BYTES:
             raise UsageError(f"{flag}: {path} is longer than {MAX_INPUT_BYTES >> 20} MB")
-        marked = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-        return data.decode("utf-16" if marked else "utf-8-sig")
+        return decode(data)
     except FileNotFoundError:
         raise UsageError(f"{flag}: {path}: there is no such file") from None
     except OSError as error:
         raise UsageError(f"{flag}: cannot read {path}: {error.strerror}") from None
-    except UnicodeDecodeError:
-        raise UsageError(f"{flag}: {path} is no text: it is not UTF-8") from None
+    except UnicodeDecodeError as error:
+        raise UsageError(f"{flag}: {path}: {describe(error)}") from None
 
 
 def write_text(path: Path, text: str) -> None:
@@ -202,9 +201,11 @@ def read_json(path: Path, *, name: str | None = None) -> dict[str, Any]:
     Raises StoreError for anything else, and for a file of a newer capsize.
     """
     with store_errors(path, "read"):
-        text = path.read_text(encoding="utf-8")
+        content = path.read_bytes()
     try:
-        data = json.loads(text)
+        data = json.loads(decode(content))
+    except UnicodeDecodeError as error:
+        raise StoreError(f"{path}: {describe(error)}") from None
     except ValueError as error:
         raise StoreError(f"{path}: not JSON: {error}") from error
     if not isinstance(data, dict):

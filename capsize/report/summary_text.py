@@ -10,7 +10,6 @@ from capsize.history.imported import is_imported
 from capsize.report.rows import Rank, Row
 from capsize.report.summary import MAX_ROWS, Summary
 from capsize.text.formatting import count, decimals_for, middle_out, seconds, terminal_line
-from capsize.text.graphemes import head
 from capsize.text.wrapping import WIDTH, wrapped
 
 HEIGHT = 15
@@ -157,7 +156,7 @@ def _table(summary: Summary, sentences: str) -> list[str]:
             text = (
                 middle_out(text, width)
                 if row.operation and row.operation.outcome != "fail"
-                else f"{head(text, width - 1)}…"
+                else f"{text[: width - 1]}…"
             )
         lines.append(start + text + end)
     left_out = {row.kind for row in summary.all_rows if row not in rows}

@@ -13,9 +13,6 @@ from collections.abc import Set
 from itertools import pairwise
 from typing import Any
 
-from capsize.text.graphemes import head, joins_emoji
-from capsize.text.graphemes import middle_out as middle_out
-
 LONGEST = 400
 """Characters shown of one value; the rest is counted."""
 
@@ -35,9 +32,19 @@ def visible(text: str, longest: int = LONGEST) -> str:
     >>> visible("a\\nb\\u202ec")
     'a\\\\nb\\\\u202ec'
     """
-    kept = text if len(text) <= longest else head(text, longest)
-    shown = _INVISIBLE.sub(lambda match: match[0] if joins_emoji(kept, match.start()) else _escape(match[0]), kept)
+    kept = text[:longest]
+    shown = _INVISIBLE.sub(lambda match: _escape(match[0]), kept)
     return f"{shown}… ({len(text) - len(kept):,} more characters)" if len(kept) < len(text) else shown
+
+
+def middle_out(text: str, longest: int = 36) -> str:
+    """Return `text`, shortened in its middle if it is longer than `longest`.
+
+    >>> middle_out("read → [1, 2, 3, 4, 5, 6, 7, 8, 9]", 20)
+    'read → [1… 7, 8, 9]'
+    """
+    half = (longest - 1) // 2
+    return text if len(text) <= longest else f"{text[:half]}…{text[len(text) - half :]}"
 
 
 def several_lines(text: object, longest: int = 6000, widest: int = 300) -> str:
@@ -46,7 +53,7 @@ def several_lines(text: object, longest: int = 6000, widest: int = 300) -> str:
     >>> several_lines("panic\\n\\tmain.go:12\\x1b[0m")
     'panic\\n    main.go:12\\\\u001b[0m'
     """
-    lines = head(text, longest).expandtabs(4).split("\n") if isinstance(text, str) else []
+    lines = text[:longest].expandtabs(4).split("\n") if isinstance(text, str) else []
     return "\n".join(visible(line, widest) for line in lines)
 
 

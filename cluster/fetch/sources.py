@@ -22,6 +22,7 @@ from capsize.cluster.fetch.platforms import Platform
 from capsize.cluster.fetch.unpacking import unpack_file
 from capsize.cluster.fetch.versions import ANOTHER_DEBIAN, is_release, require_release
 from capsize.errors import AdapterError
+from capsize.text.decoding import decode
 
 NEXT_SOURCE_S = 8.0
 """How long a source may be silent if there is another one to try."""
@@ -136,7 +137,7 @@ class MakersDownload:
         url = f"{base_url}/{self.archive}"
         with tempfile.TemporaryDirectory(dir=work) as spare:
             checksums = download(f"{base_url}/{self.checksums}", Path(spare), answer_s=answer_s)
-            sha256 = listed_sha256(checksums.read_text("utf-8-sig", errors="replace"), self.archive)
+            sha256 = listed_sha256(decode(checksums.read_bytes(), "replace"), self.archive)
             if sha256 is None:
                 raise FetchError(self.archive, f"{self.checksums} does not list {self.archive}")
             unpack_file(download(url, Path(spare), sha256=sha256, answer_s=answer_s), work)

@@ -134,10 +134,10 @@ def test_no_file_takes_the_number_of_a_closed_stream(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_signs_that_a_terminal_cannot_show_are_spelled_out(tmp_path: Path) -> None:
+def test_signs_that_a_terminal_cannot_show_are_escaped(tmp_path: Path) -> None:
     (tmp_path / "history.jsonl").write_text(HISTORY)
     plain = {"LANG": "C", "LC_ALL": "C", "PYTHONUTF8": "0", "PYTHONCOERCECLOCALE": "0"}
     done = capsize("check", str(tmp_path / "history.jsonl"), env=plain)
     assert done.returncode == 0, done.stderr
     assert done.stdout.startswith("VALID")
-    assert " - 2 operations on 1 key - " in done.stdout
+    assert r" \xb7 2 operations on 1 key \xb7 " in done.stdout

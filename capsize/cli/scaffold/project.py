@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import codecs
 import os
 import shutil
 import subprocess
@@ -13,6 +12,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from capsize.cluster.protocols.process_tree import kill_tree
+from capsize.text.decoding import decode
 
 T = TypeVar("T", bound=Hashable)
 MAX_ENTRIES = 100_000
@@ -120,8 +120,7 @@ def read_text(file: Path) -> str:
             data = stream.read(MAX_TEXT_BYTES)
     except OSError:
         return ""
-    is_utf16 = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-    return data.decode("utf-16" if is_utf16 else "utf-8-sig", errors="replace").replace("\r\n", "\n")
+    return decode(data, "replace").replace("\r\n", "\n")
 
 
 def reachable(first: Iterable[T], neighbours: Callable[[T], Iterable[T]]) -> list[T]:

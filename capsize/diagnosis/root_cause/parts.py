@@ -15,8 +15,7 @@ from typing import NamedTuple
 from capsize.checker.models.model import plain
 from capsize.history.operation import Operation, Value
 from capsize.history.verdict import Anomaly, facts_of
-from capsize.text.formatting import visible
-from capsize.text.graphemes import middle_out
+from capsize.text.formatting import middle_out, visible
 
 LONGEST_KEY = 60
 _ENDLESS = re.compile(r"\S{400,}")

@@ -139,6 +139,7 @@ def recognise(path: Path, chosen: Chosen | None = None, *, known_names: bool = F
     """
     from capsize.history.formats.blocks import JSON_OBJECTS, ONLY_RETURNS, open_text
     from capsize.history.formats.mapping.options import NOTHING_CHOSEN
+    from capsize.text.decoding import ENCODINGS
 
     if isinstance(path, Joined):  # only the reader of tables can order the records of several files
         return "operations"
@@ -187,6 +188,8 @@ def recognise(path: Path, chosen: Chosen | None = None, *, known_names: bool = F
         return "sessions"
     if b"\r" in head.strip() and b"\n" not in head:
         raise HistoryError(ONLY_RETURNS, where=f"{path}:1")
+    if b"\0" in first:
+        raise HistoryError(f"starts with {first[:30]!r}; expected text in {ENCODINGS}", where=f"{path}:1")
     problem = "the file is empty" if not head else f"starts with {first[:30]!r}"
     own = (
         ", or JSON, EDN or a table with a header (docs/how-to/check-a-log.md)"

@@ -11,7 +11,7 @@ from typing import Any
 import orjson
 
 from capsize.errors import HistoryError
-from capsize.history.formats.blocks import blocks_of_lines, in_blocks, parse_json, refuse_constant
+from capsize.history.formats.blocks import blocks_of_lines, in_blocks, parse_json, refuse_constant, text_of
 from capsize.history.formats.mapping.field_names import part_of
 from capsize.history.formats.mapping.omissions import Omissions
 from capsize.history.formats.mapping.options import NOTHING_CHOSEN, Chosen, blank, option
@@ -70,11 +70,7 @@ class _Text:
 
     def __init__(self, path: Path, data: bytes, first: int) -> None:
         self.path, self.first = path, first
-        try:
-            self.text = data.decode()
-        except UnicodeDecodeError as reason:
-            line = first + data.count(b"\n", 0, reason.start)
-            raise HistoryError("bytes that are not UTF-8; expected JSON", where=f"{path}:{line}") from None
+        self.text = text_of(data, path, first)
 
     def records(self, chosen: Chosen, omitted: Omissions) -> Iterator[tuple[int, Any]]:
         """Yield the records of a whole file with their lines."""

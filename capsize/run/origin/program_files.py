@@ -15,6 +15,7 @@ from pathlib import Path
 from capsize.errors import StoreError
 from capsize.history import store
 from capsize.run.origin.source_files import compiled_sources
+from capsize.text.decoding import decode
 
 CLASS_PATH = ("-cp", "-classpath", "--class-path")
 ON_CLASS_PATH = frozenset({".class", ".jar", ".clj", ".properties", ".conf", ".yaml", ".yml"})
@@ -168,9 +169,9 @@ def _is_store(folder: Path) -> bool:
 
 
 def is_finding(file: Path) -> bool:
-    """Return whether a file has the mark of a finding, in any encoding. The rest of the file may be damaged."""
+    """Return whether a file has the mark of a finding. The rest of the file may be damaged."""
     if file.suffix.lower() != ".json":
         return False
     with store.store_errors(file, "read"), file.open("rb") as stream:
-        text = b"".join(stream.read(store.MAX_INPUT_BYTES).replace(b"\0", b"").split())
-    return b'"capsize":"finding"' in text
+        text = "".join(decode(stream.read(store.MAX_INPUT_BYTES), "replace").split())
+    return '"capsize":"finding"' in text

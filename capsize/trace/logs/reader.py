@@ -7,7 +7,6 @@ that cannot be read has no lines.
 
 from __future__ import annotations
 
-import codecs
 import heapq
 import mmap
 import re
@@ -23,6 +22,7 @@ from capsize.history.cluster.clock_changes import Skip, skips
 from capsize.history.cluster.node_status import integer
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
+from capsize.text.decoding import encoding_of
 from capsize.trace.clocks.log_time import DAY_NS, SECOND_NS, ZONE_NS, nearest, written_time
 from capsize.trace.clocks.origin import one_clock
 from capsize.trace.logs.levels import Level, level_of
@@ -92,7 +92,7 @@ class NodeLog:
     def __init__(self, node: str, path: Path, clock: RunClock) -> None:
         self.node, self.path, self.clock = node, path, clock
         self.size = path.stat().st_size
-        self._encoding = _encoding_of(self._bytes(0, 64))
+        self._encoding = encoding_of(self._bytes(0, 2))
         self._newline = "\n".encode(self._encoding)
 
     def between(self, start_ns: int, end_ns: int, max_bytes: int = MAX_BYTES) -> list[LogLine]:
@@ -269,20 +269,7 @@ def _may_be_between(line: LogLine, start_ns: int, end_ns: int) -> bool:
     return start_ns - slack_ns <= line.time_ns <= end_ns
 
 
-def _encoding_of(start: bytes) -> str:
-    """Return the encoding of a file that begins with these bytes. UTF-8 stands for all that extend ASCII."""
-    if start.startswith(codecs.BOM_UTF16_LE) or (all(start[0:8:2]) and start[1:8:2] == bytes(4)):
-        return "utf-16-le"
-    if start.startswith(codecs.BOM_UTF16_BE) or (all(start[1:8:2]) and start[0:8:2] == bytes(4)):
-        return "utf-16-be"
-    return "utf-8"
-
-
 def _decoded(line: bytes, encoding: str) -> str:
-    """Return a line without colours. If it is not UTF-8 at all, it is read as Windows' Latin-1."""
-    kept = line[: 4 * MAX_LINE]
-    text = kept.decode(encoding, "replace")
-    if encoding == "utf-8" and "\ufffd" in text and kept.decode(encoding, "ignore").isascii():
-        text = kept.decode("cp1252", "replace")
-    text = COLOUR.sub("", text).lstrip("\ufeff").rstrip()
+    """Return a line without colours."""
+    text = COLOUR.sub("", line[: 4 * MAX_LINE].decode(encoding, "replace")).lstrip("\ufeff").rstrip()
     return text if len(text) <= MAX_LINE else f"{text[:MAX_LINE]}…"

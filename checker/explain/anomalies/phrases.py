@@ -10,7 +10,6 @@ from capsize.checker.models.locks import token_of
 from capsize.checker.models.model import plain, typed
 from capsize.history.operation import Operation, Value
 from capsize.history.previous import previous_in
-from capsize.text.graphemes import head, tail
 from capsize.text.joining import joined
 
 VERBS: Mapping[str, tuple[str, str, str]] = {
@@ -95,7 +94,7 @@ def short(value: Value) -> str:
     text = plain(value)
     if len(text) <= LONGEST + 10:
         return quoted(value)
-    first, last = head(text, LONGEST // 2 + 1), tail(text, LONGEST // 2)
+    first, last = text[: LONGEST // 2 + 1], text[-(LONGEST // 2) :]
     if isinstance(value, tuple):
         return f"{first.rpartition(' ')[0]} … {last.partition(' ')[2]}"
     return f"{first}…{last}"

@@ -304,12 +304,12 @@ def test_a_thousand_operations_are_judged_in_a_fresh_process_without_waiting_for
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("text", "code"), [(GOOD, 0), (GOOD + BAD, 1)])
-def test_a_small_history_is_judged_without_numba_and_click(tmp_path: Path, text: str, code: int) -> None:
+def test_a_small_history_is_judged_without_numba(tmp_path: Path, text: str, code: int) -> None:
     (tmp_path / "small.edn").write_text(text)
     program = (
         "import sys; from capsize.cli import invoke\n"
         "code = invoke(sys.argv[1:])\n"
-        "print(code, *{'numba', 'llvmlite', 'click', 'rich'} & sys.modules.keys())"
+        "print(code, *{'numba', 'llvmlite', 'rich'} & sys.modules.keys())"
     )
     words = [sys.executable, "-c", program, "check", str(tmp_path / "small.edn")]
     done = subprocess.run(words, capture_output=True, text=True, check=True)

@@ -79,11 +79,15 @@ def test_timestamps_of_a_node_with_a_shifted_clock_are_not_believed(tmp_path):
     assert [timed(log) for log in open_logs(tmp_path, run, history)] == [[(0, "own")], [(None, "none")]]
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-be", "utf-16-le", "cp1252"])
-def test_any_encoding_gives_the_same_lines(tmp_path, encoding):
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+def test_a_byte_order_mark_gives_the_same_lines(tmp_path, encoding):
     log = log_of(tmp_path, "23:59:51.0 café <b>\r\n23:59:52.0 größer\r\n".encode(encoding))
     assert [line.text for line in log.around(0)] == ["23:59:51.0 café <b>", "23:59:52.0 größer"]
     assert [line.text for line in log.read(3, log.size)] == ["23:59:52.0 größer"]
+
+
+def test_a_log_in_another_encoding_keeps_its_other_characters(tmp_path):
+    assert [line.text for line in log_of(tmp_path, b"caf\xe9 closed\n").around(0)] == ["caf\ufffd closed"]
 
 
 def test_only_a_part_of_a_large_log_is_read(tmp_path):

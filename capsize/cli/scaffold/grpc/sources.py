@@ -12,6 +12,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path, PurePosixPath
 
+from capsize.text.decoding import decode
+
 WELL_KNOWN = "google/protobuf/"
 NEVER_SEARCHED = frozenset({"node_modules", "target", "site-packages", "__pycache__"})
 FOREIGN = frozenset({"vendor", "third_party", "third-party", "thirdparty", "3rdparty", "external", "deps", "_deps"})
@@ -66,7 +68,7 @@ def own_services(project: Path, names: Sequence[str]) -> list[Source]:
 
 def service_names(project: Path, name: str) -> list[str]:
     """Return the services of a file. It is much faster than `read_source`: a project may vendor thousands of files."""
-    return [service for service in SERVICE.findall(_read_text(project / name)) if service]
+    return [service for service in SERVICE.findall(decode((project / name).read_bytes(), "replace")) if service]
 
 
 def why_passed_over(project: Path, name: str) -> str:
@@ -98,15 +100,9 @@ def _shared_length(one: Sequence[str], other: Sequence[str]) -> int:
     return next((at for at, (a, b) in enumerate(zip(one, other, strict=False)) if a != b), min(len(one), len(other)))
 
 
-def _read_text(path: Path) -> str:
-    content = path.read_bytes()
-    encoding = "utf-16" if content.startswith((b"\xff\xfe", b"\xfe\xff")) else "utf-8-sig"
-    return content.decode(encoding, errors="replace")
-
-
 def read_source(project: Path, name: str) -> Source:
     """Read a file. What is no valid protobuf stays in it, for protoc to report."""
-    tokens = TOKEN.findall(_read_text(project / name))
+    tokens = TOKEN.findall(decode((project / name).read_bytes(), "replace"))
     source = Source(name, [blank(token) if token.startswith(("//", "/*")) else token for token in tokens])
     service = ""
     for words, span in _statements(source.tokens):

@@ -12,7 +12,7 @@ from capsize.errors import HistoryError
 from capsize.history.assembly.own_events import Event
 from capsize.history.assembly.pairing import Events
 from capsize.history.columns import History
-from capsize.history.formats.blocks import blocks_of_lines
+from capsize.history.formats.blocks import blocks_of_lines, text_of
 from capsize.history.formats.jepsen.edn_columns import read_columns
 from capsize.history.formats.jepsen.edn_text import EdnError, EdnReader
 from capsize.history.formats.jepsen.events import events_of_columns, events_of_maps, read_jepsen_events
@@ -47,7 +47,7 @@ def _events(path: Path, blocks: Blocks, chosen: Chosen, omitted: Omissions) -> I
                 yield events_of_columns(lines[: len(columns["type"])], columns)
                 continue
             maps: list[tuple[int, Event]] = []
-            for line, text in zip(lines, block.decode("utf-8", "surrogateescape").split("\n"), strict=False):
+            for line, text in zip(lines, text_of(block, path, lines).split("\n"), strict=False):
                 for first, event in reader.feed(text, line):
                     if (named := names.renamed(event, first)) is not None:
                         maps.append((first, named))

@@ -9,12 +9,12 @@ from pathlib import Path
 from typing import Any, Literal
 
 from capsize.errors import HistoryError
-from capsize.history.formats.blocks import JSON_OBJECTS, blocks_of_lines, open_text
+from capsize.history.formats.blocks import JSON_OBJECTS, blocks_of_lines, open_text, text_of
 from capsize.history.formats.jepsen.edn_text import EdnError, EdnReader
 from capsize.history.formats.json_text import json_blocks
 from capsize.history.formats.mapping.omissions import Omissions
 from capsize.history.formats.mapping.options import Chosen
-from capsize.history.formats.table.delimited import Delimited, encoding_of, looks_like_table
+from capsize.history.formats.table.delimited import Delimited, looks_like_table
 from capsize.history.operation import Unordered
 
 Kind = Literal["table", "json", "edn", "lines"]
@@ -73,9 +73,8 @@ def records_of(path: Path, kind: Kind, chosen: Chosen) -> Iterator[tuple[int, An
 
 def _lines(path: Path) -> Iterator[Block]:
     """Yield the lines that are not blank, without their ends."""
-    encoding = encoding_of(path)
     for first, block in blocks_of_lines(path):
-        texts = block.decode(encoding).replace("\r\n", "\n").split("\n")
+        texts = text_of(block, path, first).replace("\r\n", "\n").split("\n")
         lines = [line for line, text in enumerate(texts, first) if text.strip()]
         yield lines, [texts[line - first] for line in lines]
 
@@ -86,7 +85,7 @@ def _maps(path: Path) -> Iterator[Block]:
     try:
         for first, block in blocks_of_lines(path):
             maps: list[tuple[int, dict[str, Any]]] = []
-            for line, text in enumerate(block.decode("utf-8", "surrogateescape").split("\n"), first):
+            for line, text in enumerate(text_of(block, path, first).split("\n"), first):
                 maps += reader.feed(text, line)
             yield [at for at, _ in maps], [{name: _plain(item) for name, item in each.items()} for _, each in maps]
         reader.finish()

@@ -2,21 +2,19 @@
 
 from __future__ import annotations
 
-import codecs
 import csv
 import io
 import re
 from collections.abc import Iterator, Sequence
-from itertools import chain, islice, repeat
+from itertools import chain, islice
 from pathlib import Path
 
 from capsize.errors import HistoryError
-from capsize.history.formats.blocks import MAX_LINE_BYTES, blocks_of_lines, open_text
+from capsize.history.formats.blocks import MAX_LINE_BYTES, blocks_of_lines, text_of
 from capsize.history.formats.mapping.field_names import is_header
 from capsize.history.formats.mapping.omissions import Omissions
 from capsize.history.formats.mapping.options import Chosen
 
-NOT_UTF8 = "the file is not UTF-8: letters other than a to z may look wrong here; they are compared correctly"
 SEPARATORS = (",", ";", "\t", "|")
 _ALL_BUT_SIGNS = {separator: bytes(set(range(256)) - set(f"{separator}\r\n".encode())) for separator in SEPARATORS}
 """Without these bytes, all ordinary rows of a table are equal."""
@@ -40,10 +38,6 @@ class Delimited:
 
     def __init__(self, path: Path, chosen: Chosen, omitted: Omissions) -> None:
         self.path, self.omitted = path, omitted
-        self.encoding = encoding_of(path)
-        self.blanks = None if self.encoding == "utf-8" else " \t"  # in old code pages, 0xa0 is a part of letters
-        if self.blanks:
-            omitted.other.append(NOT_UTF8)
         self._texts = self._whole_rows()
         _, text = next(self._texts, (1, ""))
         lines = text.split("\n", MAX_TITLES + 1)
@@ -74,10 +68,10 @@ class Delimited:
             waiting.append(block)
             quotes += block.count(b'"') if b'"' in block else 0
             if quotes % 2 == 0:
-                yield first, b"".join(waiting).decode(self.encoding)
+                yield first, text_of(b"".join(waiting), self.path, first)
                 waiting = []
         if waiting:
-            yield first, b"".join(waiting).decode(self.encoding)
+            yield first, text_of(b"".join(waiting), self.path, first)
 
     def _split(self, line: int, text: str) -> Block | None:
         """Return the rows of a block quickly; None unless each line is an ordinary row without quotes."""
@@ -96,7 +90,7 @@ class Delimited:
             return None
         columns = [cells[at::step] for at in range(width)]
         if " " in text or not text.isascii() or ("\t" in text and separator != "\t"):
-            columns = [list(map(str.strip, column, repeat(self.blanks))) for column in columns]
+            columns = [list(map(str.strip, column)) for column in columns]
         if len(list(islice(filter(all, columns), 2))) < 2:  # some row may be empty, or a marker
             return None
         return range(line, line + count), columns
@@ -111,7 +105,7 @@ class Delimited:
         rows, lines = list[list[str]](), list[int]()
         try:
             for row in reader:
-                cells = list(map(str.strip, row, repeat(self.blanks)))
+                cells = list(map(str.strip, row))
                 if formulas:
                     cells = [cell[2:-1] if cell[:2] == '="' and cell[-1] == '"' else cell for cell in cells]
                 number, used = line - 1 + reader.line_num, len(cells) - cells.count("")
@@ -131,25 +125,9 @@ class Delimited:
         return lines, [list(column) for column in zip(*rows, strict=True)]
 
 
-def encoding_of(path: Path) -> str:
-    """Return "utf-8", or "latin-1" for an old code page: which one does not matter, as cells are only compared."""
-    decoder = codecs.getincrementaldecoder("utf-8")()
-    with open_text(path) as file:
-        try:
-            while block := file.read(1 << 16):
-                decoder.decode(block)
-            decoder.decode(b"", final=True)
-        except UnicodeDecodeError:
-            return "latin-1"
-    return "utf-8"
-
-
 def looks_like_table(head: bytes, chosen: Chosen, *, known_names: bool = False) -> bool:
     """Return whether a file that begins with `head` has a line with the names of columns for operations."""
-    try:
-        text = codecs.getincrementaldecoder("utf-8")().decode(head)
-    except UnicodeDecodeError:
-        text = head.decode("latin-1")
+    text = head.decode(errors="replace")  # reading the table then names the cause
     return find_header(text.split("\n")[: MAX_TITLES + 1], chosen, known_names=known_names) is not None
 
 
