@@ -7,7 +7,7 @@ from collections.abc import Hashable
 from dataclasses import replace
 
 from capsize.checker.cases.dry_run import DryRun, Position
-from capsize.checker.cases.script import MAX_WAIT_S, SPANNED, STALE, Action, AwaitTimer, Event, Script, Send
+from capsize.checker.cases.script import MAX_WAIT_S, Action, AwaitTimer, Event, Script, Send
 from capsize.checker.cases.search import Search
 from capsize.checker.cases.tracing import Case
 from capsize.checker.spec.definition import Definition
@@ -72,16 +72,11 @@ class Exploration:
         return named
 
     def _scripts(self, event: Event) -> list[Script]:
-        if event in SPANNED:
+        if event is Event.RESTART:
             return self._singles
         if event is Event.COLLISION:
             return self._pairs
-        if event is Event.DEADLINE:
-            return list(self._deadlines.values())
-        requests = [script for script in self._singles if not script.case.is_timer]
-        if event in STALE:  # without a rival, the node misses the last request of the setup
-            return self._pairs + [each for each in requests if each.setup and isinstance(each.setup[-1], Send)]
-        return [script for script in requests if script.case.changes]
+        return list(self._deadlines.values())
 
     def _script(self, position: Position, case: Case, action: Action) -> Script:
         is_empty = position.state.snapshot == self._dry_run.start.state.snapshot
@@ -95,7 +90,7 @@ class Exploration:
             self.timer_setups.setdefault((timer.method, timer.delay), after.actions)
         if self._counts[script.case] < MAX_SCRIPTS:
             self._counts[script.case] += 1
-            self._singles.append(replace(script, follow_up=self._follow_up(after)))
+            self._singles.append(script)
         if script.timer is not None and script.timer.seconds <= MAX_WAIT_S and isinstance(script.action, Send):
             self._deadlines.setdefault((after.variant, script.timer), script)
         if isinstance(script.action, AwaitTimer) and self._counts[script.case] < MAX_SCRIPTS:  # and just after it
@@ -103,13 +98,6 @@ class Exploration:
                 if isinstance(action := following.actions[-1], Send) and following.cases[-1] in self.names:
                     late = self._script(position, following.cases[-1], action)
                     self._deadlines.setdefault((following.variant, script.timer), late)
-
-    def _follow_up(self, position: Position) -> Send | None:
-        for _ in range(MAX_PAIR_TRIES):
-            after = self._dry_run.random_successor(position)
-            if after is not None and after.cases[-1].changes and isinstance(after.actions[-1], Send):
-                return after.actions[-1]
-        return None
 
     def _add_pairs(self, position: Position, first: Position, successors: list[Position]) -> None:
         """Add the requests that give another answer, or lead to another state, if `first` comes before them."""

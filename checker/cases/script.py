@@ -22,22 +22,10 @@ NEAR_DEADLINE_S = 0.25
 class Event(StrEnum):
     """What a case can meet."""
 
-    LEADER_CHANGE = "leader-change"
     RESTART = "restart"
-    SNAPSHOT_RESTART = "snapshot-restart"
-    INSTALLED_SNAPSHOT = "installed-snapshot"
-    UPGRADE = "upgrade"
-    DEPOSED_LEADER = "deposed-leader"
-    LAGGING_FOLLOWER = "lagging-follower"
+    """Stands for all that a scenario does between the setup of a script and its action."""
     COLLISION = "collision"
     DEADLINE = "deadline"
-    LOST_ANSWER = "lost-answer"
-
-
-SPANNED = (Event.LEADER_CHANGE, Event.RESTART, Event.SNAPSHOT_RESTART, Event.INSTALLED_SNAPSHOT, Event.UPGRADE)
-"""A script reaches its state before such an event, and continues afterwards."""
-STALE = (Event.DEPOSED_LEADER, Event.LAGGING_FOLLOWER)
-"""A script changes the state elsewhere, and then asks such a node."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,13 +106,9 @@ class Script:
     setup: tuple[Action, ...]
     action: Action
     rival: Send | None = None
-    """A command that changes what `action` does. It is sent at the same instant, or earlier to another node."""
+    """A command that changes what `action` does. It is sent at the same instant."""
     is_decisive: bool = False
     """Whether the rival changes the answer to `action`, so that this one answer can show a wrong order."""
-    follows_rival: bool = False
-    """Whether `action` may use the answer to its rival."""
-    follow_up: Send | None = None
-    """A further command, for state that no query shows."""
     timer: Delay | None = None
     """The shortest timer that is pending after the setup."""
     is_emptied: bool = False

@@ -60,10 +60,8 @@ def _had_scripts(stored: JsonObject, version: int) -> bool:
     """Return whether the bug may have needed scripts that no run plays any more."""
     if aim := stored.text("aim"):
         return aim != "none"
-    showed_on_random_keys = stored.text("workload") == "register" and stored.texts("operations")
-    return (
-        1 < version < 6 and not stored.text("scenario") and (bool(stored.text("script")) or not showed_on_random_keys)
-    )
+    needs_none = stored.text("scenario") or (stored.text("workload") == "register" and stored.texts("operations"))
+    return 1 < version < 6 and (bool(stored.text("script")) or not needs_none)
 
 
 def _without_scripts(stored: JsonObject) -> dict[str, Any]:

@@ -94,15 +94,11 @@ def test_only_requests_whose_order_matters_collide(lease):
     }
 
 
-def test_only_changes_can_lose_their_answer(lease):
-    assert {name.partition(".")[0] for name in lease.scripts(Event.LOST_ANSWER)} == {"acquire#2", "release#2"}
-
-
 def test_skipped_operations_are_in_no_script():
     exploration = explore(Definition.of(Lease), frozenset({"release"}))
     scripts = [script for event in Event for script in exploration.scripts(event).values()]
     assert scripts
-    assert not any("release" in f"{script} {script.follow_up}" for script in scripts)
+    assert not any("release" in str(script) for script in scripts)
 
 
 def test_a_class_that_raises_in_a_deep_state_keeps_its_other_cases():

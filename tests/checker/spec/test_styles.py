@@ -167,7 +167,7 @@ class Styled:
 
     def play(self, script):
         (target,) = self.workload.script_objects(1)
-        for action in (*script.setup, script.rival, script.action, script.follow_up):
+        for action in (*script.setup, script.rival, script.action):
             if isinstance(action, Send) and (op := self.workload.script_request(target, action)):
                 self.send(op)
         for op in self.workload.observations(target):
