@@ -188,13 +188,11 @@ def recognise(path: Path, chosen: Chosen | None = None, *, known_names: bool = F
         return "sessions"
     if b"\r" in head.strip() and b"\n" not in head:
         raise HistoryError(ONLY_RETURNS, where=f"{path}:1")
-    if b"\0" in first:
-        raise HistoryError(f"starts with {first[:30]!r}; expected text in {ENCODINGS}", where=f"{path}:1")
     problem = "the file is empty" if not head else f"starts with {first[:30]!r}"
     own = (
         ", or JSON, EDN or a table with a header (docs/how-to/check-a-log.md)"
         if first.isascii() and first.decode().isprintable()
-        else ""
+        else f", in {ENCODINGS}"
     )
     raise HistoryError(
         f"{problem}; expected a history of capsize, Jepsen, Porcupine, etcd's tests or dbcop "
