@@ -359,7 +359,7 @@ class Node:
 
     def _probe_address(self, sender: str) -> tuple[str, int]:
         """Return the address to which `sender` sends its probes for this node."""
-        return self.address, self.agent.probes.listen()
+        return self.address, self.agent.probes.listen(self.address)
 
     def _wait_for_probe(self) -> None:
         """Wait until a sent probe was forwarded or certainly dropped."""

@@ -157,7 +157,7 @@ class RabbitMQ(System):
                 "HOME": node.data_dir,
                 "ERL_LIBS": f"{home}/plugins",
                 "ERL_AFLAGS": f"-setcookie {COOKIE} -pa {here} -start_epmd false -epmd_module capsize_links "
-                f"-erl_epmd_port {links_port}",
+                f"-erl_epmd_port {links_port} -kernel inet_dist_use_interface {{{host.replace('.', ',')}}}",
                 **{f"CAPSIZE_LINK_{name}": f"{at[0]}:{at[1]}" for name, at in links.items()},
                 "RABBITMQ_HOME": home,
                 "RABBITMQ_PLUGINS_DIR": f"{home}/plugins",

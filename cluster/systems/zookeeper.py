@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import hashlib
 import json
+import re
 from pathlib import Path
 from typing import Any
 
@@ -30,6 +31,7 @@ MORE_JARS = (
     "org.slf4j:slf4j-api:1.7.36",
 )
 """Libraries that are in ZooKeeper's distribution, but not among the dependencies of its jar."""
+ANY = "0.0.0.0"
 RECONFIG = "ZooKeeper changes members with `reconfig`, which needs an administrator; this adapter does not support it"
 
 
@@ -84,16 +86,30 @@ class ZooKeeper(System):
         node.upload(self._jars(), f"{node.install_dir}/jars")
         node.upload(java_runtime(), f"{node.install_dir}/java")
         node.upload(self.configuration(node).encode(), f"{node.install_dir}/zoo.cfg")
+        hosts = (f"{node.address if peer is node else ANY} {peer.name}\n" for peer in self.nodes)
+        node.upload("".join(["127.0.0.1 localhost\n", *hosts]).encode(), f"{node.install_dir}/hosts")
 
     def configuration(self, node: Node) -> str:
         """Return the content of the server's configuration file."""
         host, port = node.listen("client")
-        servers = "".join(f"server.{number}={_address(peer, node)}\n" for number, peer in enumerate(self.nodes, 1))
+        servers = "".join(f"server.{number}={self._address(peer, node)}\n" for number, peer in enumerate(self.nodes, 1))
         return (
             f"dataDir={node.data_dir}\nclientPort={port}\nclientPortAddress={host}\n{servers}"
             f"tickTime={self.tick_ms}\ninitLimit=20\nsyncLimit=4\nmaxSessionTimeout=600000\nmaxClientCnxns=0\n"
             f"standaloneEnabled=false\nadmin.enableServer=false\n4lw.commands.whitelist=srvr\n"
         )
+
+    def _address(self, peer: Node, node: Node) -> str:
+        """Return the address at which `node` reaches `peer`, or on which it listens itself.
+
+        A server sends its own address to the others, and they connect to it, past the proxy, unless it is `ANY`. So it
+        listens on its name, which is `ANY` in the others' file `hosts`. Releases before 3.9 resolve the name first.
+        """
+        if peer is node:
+            sends_name = is_release(self.version) and tuple(map(int, re.findall(r"\d+", self.version))) >= (3, 9)
+            return f"{node.name if sends_name else ANY}:{node.listen('peer')[1]}:{node.listen('election')[1]}"
+        host, port = peer.reach("peer", frm=node)
+        return f"{host}:{port}:{peer.reach('election', frm=node)[1]}"
 
     def command(self, node: Node) -> Command:
         self._snapshots.note_start(node)
@@ -103,6 +119,7 @@ class ZooKeeper(System):
             "-Xmx128m",
             "-XX:+UseSerialGC",
             "-XX:TieredStopAtLevel=1",
+            f"-Djdk.net.hosts.file={here}/hosts",
             "-Dzookeeper.preAllocSize=1024",
             "-Dzookeeper.fastleader.maxNotificationInterval=1000",
             *(f"-Dzookeeper.{word}" for word in self.properties),
@@ -156,11 +173,3 @@ class ZooKeeper(System):
         finally:
             client.close()
         return last, hashlib.sha256(json.dumps(contents).encode()).hexdigest()[:16]
-
-
-def _address(peer: Node, node: Node) -> str:
-    """Return the address at which `node` reaches `peer`; for itself all addresses, which it does not advertise."""
-    if peer is node:
-        return f"0.0.0.0:{node.listen('peer')[1]}:{node.listen('election')[1]}"
-    host, port = peer.reach("peer", frm=node)
-    return f"{host}:{port}:{peer.reach('election', frm=node)[1]}"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import secrets
 import sys
 from pathlib import Path
 
@@ -31,10 +32,10 @@ def serve(store: Path, host: str, port: int, quiet: bool) -> int:
 
     if store.exists() and not store.is_dir():
         raise StoreError(f"{store}: this is a file, not a folder; name another with --store")
-    made = listen(host, port)
+    made, token = listen(host, port), secrets.token_urlsafe(24)
     shown = f"[{host}]" if ":" in host else host
     with made:
-        print(f"http://{shown}:{made.getsockname()[1]}/", flush=True)
+        print(f"http://{shown}:{made.getsockname()[1]}/?token={token}", flush=True)
         if not quiet:
             empty = "" if store.exists() else " (not there yet)"
             print(
@@ -44,10 +45,10 @@ def serve(store: Path, host: str, port: int, quiet: bool) -> int:
             )
         if not is_loopback(host):
             print(
-                warning("everyone who can connect to this machine can read the whole store"),
+                warning("the connection is not encrypted: the network can see the token and the pages"),
                 file=sys.stderr,
                 flush=True,
             )
         with contextlib.suppress(KeyboardInterrupt):
-            execute(store, made, host=host)
+            execute(store, made, host=host, token=token)
     return 0

@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import json
 import logging
+import secrets
 from collections import Counter
 from collections.abc import AsyncIterator, Callable, Iterator
 from pathlib import Path
@@ -18,7 +19,7 @@ from urllib.parse import quote, urlencode
 from starlette.applications import Starlette
 from starlette.concurrency import run_in_threadpool
 from starlette.middleware import Middleware
-from starlette.requests import Request
+from starlette.requests import HTTPConnection, Request
 from starlette.responses import (
     HTMLResponse,
     JSONResponse,
@@ -74,8 +75,8 @@ class Served:
         self.ending = asyncio.Event()
 
 
-def application(root: Path, *, hosts: list[str] | None = None) -> Starlette:
-    """Return the web application for the store at `root`; `hosts` limits the accepted Host headers."""
+def application(root: Path, *, token: str, hosts: list[str] | None = None) -> Starlette:
+    """Return the web application for the store at `root`. `_Guard` explains `token` and `hosts`."""
     served = Served(root)
     pages: dict[str, Handler] = {
         "/": _index,
@@ -95,7 +96,9 @@ def application(root: Path, *, hosts: list[str] | None = None) -> Starlette:
     }
     routes = [Route(path, _guarded(page, served), methods=["GET"]) for path, page in pages.items()]
     missing: dict[Any, Any] = dict.fromkeys((404, 405), _http_error)
-    app = Starlette(routes=routes, middleware=[Middleware(_Guard, hosts=hosts or [])], exception_handlers=missing)
+    app = Starlette(
+        routes=routes, middleware=[Middleware(_Guard, token=token, hosts=hosts or [])], exception_handlers=missing
+    )
     app.state.served = served
     return app
 
@@ -103,11 +106,15 @@ def application(root: Path, *, hosts: list[str] | None = None) -> Starlette:
 class _Guard:
     """Adds the security headers to every answer, errors included.
 
+    It refuses requests without `token`. A browser brings it once in the address, and then as a cookie.
     With `hosts`, it refuses requests with another Host header, which is how DNS rebinding from a web page looks.
     """
 
-    def __init__(self, app: ASGIApp, hosts: list[str]) -> None:
+    def __init__(self, app: ASGIApp, token: str, hosts: list[str]) -> None:
         self.app = app
+        self.token = token.encode()
+        self.cookie = f"capsize-{secrets.token_hex(4)}"
+        """Browsers share cookies between the ports of a host, so each server has its own name."""
         self.hosts = {host.strip("[]").lower() for host in hosts}
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
@@ -116,13 +123,24 @@ class _Guard:
                 given = list(message.get("headers", ()))
                 names = {name for name, _ in given}
                 wanted = [*HEADERS, (b"content-security-policy", PAGE_POLICY.encode())]
+                if brings_token:
+                    cookie = f"{self.cookie}={self.token.decode()}; Path=/; HttpOnly; SameSite=Lax"
+                    given.append((b"set-cookie", cookie.encode()))
                 message["headers"] = given + [header for header in wanted if header[0] not in names]
             await send(message)
 
         named = dict(scope.get("headers", ())).get(b"host", b"").decode("latin-1").lower()
         name = named.partition("]")[0].strip("[") if named.startswith("[") else named.partition(":")[0]
-        refused = scope["type"] == "http" and self.hosts and name not in self.hosts
-        await (PlainTextResponse("unknown host name", 421) if refused else self.app)(scope, receive, sent)
+        request, app = HTTPConnection(scope), self.app
+        brings_token = self._is_token(request.query_params.get("token", ""))
+        if self.hosts and name not in self.hosts:
+            app = PlainTextResponse("unknown host name", 421)
+        elif not brings_token and not self._is_token(request.cookies.get(self.cookie, "")):
+            app = PlainTextResponse("open the address that `capsize serve` has printed, with its token", 403)
+        await app(scope, receive, sent)
+
+    def _is_token(self, text: str) -> bool:
+        return secrets.compare_digest(text.encode(errors="replace"), self.token)
 
 
 def _guarded(page: Handler, served: Served) -> Callable[[Request], Response]:

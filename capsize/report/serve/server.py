@@ -72,11 +72,11 @@ class _Server(uvicorn.Server):
         super().handle_exit(sig, frame)
 
 
-def serve(root: Path, made: socket.socket, *, host: str) -> None:
+def serve(root: Path, made: socket.socket, *, host: str, token: str) -> None:
     """Serve the store at `root` on a listening socket until a signal ends it."""
     # On loopback, a web page could still reach this server by DNS rebinding: accept only local host names.
     hosts = ["localhost", "127.0.0.1", "[::1]", "::1", host] if is_loopback(host) else None
-    app = application(root, hosts=hosts)
+    app = application(root, token=token, hosts=hosts)
     config = uvicorn.Config(
         app,
         log_config=None,

@@ -12,6 +12,7 @@ import zlib
 from capsize.cluster.agent.protocol import request
 
 SO_NO_CHECK = 11
+MAX_KEPT = 10_000
 
 
 class LinkProbes:
@@ -25,11 +26,11 @@ class LinkProbes:
         self.port = 0
 
     @request()
-    def listen(self) -> int:
-        """Begin to receive probes, if this is the first call; return their port."""
+    def listen(self, address: str) -> int:
+        """Begin to receive probes for the node at `address`, if this is the first call; return their port."""
         with self.arrival:
             if not self.port:
-                self.udp.bind(("", 0))
+                self.udp.bind((address if address.startswith("127.") else "", 0))  # a host may be behind NAT
                 self.port = self.udp.getsockname()[1]
                 threading.Thread(target=self.receive, daemon=True).start()
         return self.port
@@ -42,7 +43,7 @@ class LinkProbes:
                 self.add_to_series(data, token.split(), time.monotonic_ns())
                 continue
             with self.arrival:
-                if len(self.tokens) > 10000:
+                if len(self.tokens) > MAX_KEPT:
                     self.tokens.clear()
                 self.tokens[token] = time.monotonic_ns()
                 self.arrival.notify_all()
@@ -51,7 +52,11 @@ class LinkProbes:
         """Store (number, sent_ns, received_ns, 1 if damaged) of a packet `series NAME NUMBER SENT_NS … CRC`."""
         with contextlib.suppress(ValueError, IndexError), self.arrival:
             damaged = int(with_checksum(data) != data)
-            self.series.setdefault(parts[1], []).append((int(parts[2]), int(parts[3]), now_ns, damaged))
+            if len(self.series) > MAX_KEPT:
+                self.series.clear()
+            series = self.series.setdefault(parts[1], [])
+            if len(series) < MAX_KEPT:
+                series.append((int(parts[2]), int(parts[3]), now_ns, damaged))
 
     @request()
     def take_series(self, name: str) -> list[tuple[int, int, int, int]]:
@@ -69,8 +74,8 @@ class LinkProbes:
         with self.arrival:
             if self.arrival.wait_for(lambda: token in self.tokens, wait_s):
                 return True
-        control = f"control-{time.monotonic_ns()}"
-        self.udp.sendto(control.encode(), ("127.0.0.1", self.listen()))
+        control, (host, port) = f"control-{time.monotonic_ns()}", self.udp.getsockname()
+        self.udp.sendto(control.encode(), ("127.0.0.1" if host == "0.0.0.0" else host, port))
         with self.arrival:
             self.arrival.wait_for(lambda: control in self.tokens, 5.0)
             return token in self.tokens

@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
-from urllib.parse import quote, urlencode
+from urllib.parse import quote, urlencode, urlsplit
 
 import pytest
 from bytes_read import bytes_read
@@ -84,12 +84,15 @@ class Server:
         assert self.process.stdout is not None
         self.url = self.process.stdout.readline().strip()
         assert self.url.startswith("http://"), self.process.communicate()
-        self.port = int(self.url.rsplit(":", 1)[1].strip("/"))
+        self.port = urlsplit(self.url).port
+        self.cookie = ""
+        self.cookie = self.get(f"/?{urlsplit(self.url).query}")[1]["set-cookie"].partition(";")[0]
 
-    def get(self, path: str, *, method: str = "GET", host: str = "") -> Answer:
+    def get(self, path: str, *, method: str = "GET", host: str = "", is_known: bool = True) -> Answer:
         connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=60)
         connection.putrequest(method, path, skip_host=True)
         connection.putheader("Host", host or f"127.0.0.1:{self.port}")
+        connection.putheader("Cookie", self.cookie if is_known else "")
         connection.endheaders()
         answer = connection.getresponse()
         body = answer.read().decode("utf-8", "replace")
@@ -477,7 +480,7 @@ def test_a_growing_history_is_followed_line_by_line(build: Callable[..., Path], 
 
 def test_the_stream_tells_a_run_and_ends_with_it(server: Server) -> None:
     connection = http.client.HTTPConnection("127.0.0.1", server.port, timeout=60)
-    connection.request("GET", f"{RUN}/events")
+    connection.request("GET", f"{RUN}/events", headers={"Cookie": server.cookie})
     answer = connection.getresponse()
     assert answer.getheader("content-type", "").startswith("text/event-stream")
     body = answer.read().decode()
@@ -518,10 +521,17 @@ def test_ctrl_c_ends_it_cleanly_though_somebody_follows_a_run(build: Callable[..
     patient = "from capsize.report.serve import server; server.LINGER_S = 600; from capsize.cli import main; main()"
     made = Server(tmp_path, program=("-c", patient))
     connection = http.client.HTTPConnection("127.0.0.1", made.port, timeout=60)
-    connection.request("GET", "/run/register/a-s1/events")
+    connection.request("GET", "/run/register/a-s1/events", headers={"Cookie": made.cookie})
     answer = connection.getresponse()
     assert answer.readline().startswith(b"retry")
     made.process.send_signal(signal.SIGINT)
     assert made.process.wait(timeout=60) == 0, "the client never hangs up"
     _, said = made.process.communicate()
     assert "Traceback" not in said
+
+
+@pytest.mark.parametrize("path", ["/", "/?token=", "/?token=%ff", "/rows", "/latest", "/no-such-page"])
+def test_a_request_without_the_token_is_refused(server: Server, path: str) -> None:
+    status, headers, _ = server.get(path, is_known=False)
+    assert status == 403
+    assert "set-cookie" not in headers

@@ -42,13 +42,18 @@ def store(build: Callable[..., Path], tmp_path_factory: pytest.TempPathFactory) 
 
 
 @pytest.fixture(scope="module")
-def url(store: Path) -> Iterator[str]:
+def printed(store: Path) -> Iterator[str]:
     command = [sys.executable, "-m", "capsize", "serve", "--store", str(store), "--port", "0"]
     process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True)
     assert process.stdout is not None
     yield process.stdout.readline().strip()
     process.send_signal(signal.SIGINT)
     assert process.wait(timeout=60) == 0
+
+
+@pytest.fixture
+def url(printed: str) -> str:
+    return printed.partition("?")[0]
 
 
 def fetch_outside_chromium(route: Any) -> None:
@@ -60,7 +65,7 @@ def fetch_outside_chromium(route: Any) -> None:
 
 
 @pytest.fixture
-def visit(browser: Any, url: str) -> Iterator[Visit]:
+def visit(browser: Any, printed: str, url: str) -> Iterator[Visit]:
     """`visit(path)` opens a page; at the end no error and no request to anywhere else may have been seen.
 
     With `still`, the list does not renew itself every few seconds, which replaces what a test measures or clicks.
@@ -71,6 +76,7 @@ def visit(browser: Any, url: str) -> Iterator[Visit]:
     def visited(path: str, width: int = 1440, height: int = 900, *, still: bool = False, **options: Any) -> Any:
         context = browser.new_context(viewport={"width": width, "height": height}, reduced_motion="reduce", **options)
         contexts.append(context)
+        context.request.get(printed)  # sets the cookie
         context.route(f"{url}**", fetch_outside_chromium)
         page = context.new_page()
         if still:
