@@ -11,6 +11,9 @@ inputs:
   packages:
     description: Python packages that your adapter imports, separated by spaces; they are installed beside capsize
     default: ""
+  node-data:
+    description: '"true" adds the data directories of the nodes to the artifact; they may contain keys'
+    default: "false"
 runs:
   using: composite
   steps:
@@ -46,11 +49,13 @@ runs:
       env:
         RUN: "${{ inputs.run }}"
         ARTIFACT: "${{ inputs.artifact }}"
+        NODE_DATA: "${{ inputs.node-data }}"
         JOB: "${{ github.job }}-${{ strategy.job-index }}"
       run: |
         . "$RUNNER_TEMP/capsize/environment"
-        "$RUNNER_TEMP/capsize/bin/python" -I - <<'END'
-        import argparse, os, secrets, shlex, subprocess, sys
+        # The runner signals only this process when the job is cancelled, so capsize must take its place.
+        exec "$RUNNER_TEMP/capsize/bin/python" -I - <<'END'
+        import argparse, os, secrets, shlex, sys
         try:
             words = shlex.split(os.environ["RUN"])
         except ValueError as error:
@@ -59,16 +64,19 @@ runs:
         parser.add_argument("--store", default="store")
         store = os.path.abspath(parser.parse_known_args(words)[0].store)
         name = os.environ["ARTIFACT"] or f"capsize-{os.environ['JOB']}-{secrets.token_hex(3)}"
+        # The links called `latest` would add the last run twice more.
+        paths = [store, f"!{store}/**/latest"]
+        paths.append(f"!{store}/**/.*")  # with `--store .`, hidden files would include .git and .env
+        if os.environ["NODE_DATA"] != "true":
+            paths.append(f"!{store}/**/data/*.tar.gz")
         with open(os.environ["GITHUB_OUTPUT"], "a") as outputs:
-            outputs.write(f"artifact={name}\nstore={store}\n")
-        sys.exit(subprocess.run(["capsize", *words]).returncode)
+            print(f"artifact={name}", "paths<<END-OF-PATHS", *paths, "END-OF-PATHS", sep="\n", file=outputs)
+        os.execvp("capsize", ["capsize", *words])
         END
     - uses: actions/upload-artifact@v7
       if: always() && steps.capsize.outputs.artifact
       with:
         name: "${{ steps.capsize.outputs.artifact }}"
-        # The links called `latest` would add the last run twice more.
-        path: |
-          ${{ steps.capsize.outputs.store }}
-          !${{ steps.capsize.outputs.store }}/**/latest
+        path: "${{ steps.capsize.outputs.paths }}"
+        include-hidden-files: true  # the store may be a folder such as .capsize
         if-no-files-found: ignore

@@ -14,11 +14,10 @@ import yaml
 
 ROOT = Path(__file__).resolve().parents[1]
 CAPSIZE = f"""#!{sys.executable}
-import json, sys
-print(json.dumps(sys.argv[1:]))
+import json, os, sys
+print(json.dumps([os.getppid()] if "parent" in sys.argv else sys.argv[1:]))
 sys.exit(1 if "invalid" in sys.argv else 0)
 """
-STORE = "${{ steps.capsize.outputs.store }}"
 STEPS = yaml.safe_load((ROOT / "action.yml").read_text())["runs"]["steps"]
 
 
@@ -34,10 +33,11 @@ def execute(name: str, folder: Path, context: dict[str, str], **variables: str) 
 
 
 def run_step(
-    folder: Path, run: str, artifact: str = "", index: int = 0
+    folder: Path, run: str, artifact: str = "", index: int = 0, node_data: str = "false"
 ) -> tuple[subprocess.CompletedProcess[str], dict[str, str]]:
     """Carry out the step that starts capsize, a program that prints its arguments; return its end and its outputs."""
     context = {"inputs.run": run, "inputs.artifact": artifact, "github.job": "test", "strategy.job-index": str(index)}
+    context["inputs.node-data"] = node_data
     programs, outputs = folder / "capsize" / "bin", folder / "outputs"
     programs.mkdir(parents=True)
     (programs / "python").symlink_to(Path(sys.executable).resolve())
@@ -48,8 +48,9 @@ def run_step(
     path = f"{programs}{os.pathsep}{os.environ['PATH']}"
     done = execute("capsize", folder, context, PATH=path, GITHUB_OUTPUT=str(outputs))
     assert STEPS[-1]["with"]["name"] == "${{ steps.capsize.outputs.artifact }}"
-    assert STEPS[-1]["with"]["path"].splitlines() == [STORE, f"!{STORE}/**/latest"]
-    return done, dict(line.split("=", 1) for line in outputs.read_text().splitlines())
+    assert STEPS[-1]["with"]["path"] == "${{ steps.capsize.outputs.paths }}"
+    written = re.fullmatch(r"artifact=(?P<artifact>.*)\npaths<<(.+)\n(?P<paths>(?s:.*))\n\2\n", outputs.read_text())
+    return done, written.groupdict() if written else {}
 
 
 @pytest.mark.slow
@@ -87,7 +88,18 @@ def test_jobs_of_a_matrix_and_steps_of_a_job_have_artifacts_of_their_own(tmp_pat
     ("run", "store"), [("run", "store"), ("run --store 'my runs'", "my runs"), ("hunt --store=a", "a")]
 )
 def test_the_artifact_is_the_store_that_the_command_names(tmp_path: Path, run: str, store: str) -> None:
-    assert run_step(tmp_path / "job", run)[1]["store"] == str(tmp_path / "job" / store)
+    assert run_step(tmp_path / "job", run)[1]["paths"].splitlines()[0] == str(tmp_path / "job" / store)
+    assert STEPS[-1]["with"]["include-hidden-files"] is True
+
+
+@pytest.mark.slow
+def test_the_nodes_data_is_uploaded_only_if_asked_for(tmp_path: Path) -> None:
+    assert f"!{tmp_path}/a/store/**/data/*.tar.gz" in run_step(tmp_path / "a", "run")[1]["paths"].splitlines()
+    assert "data/" not in run_step(tmp_path / "b", "run", node_data="true")[1]["paths"]
+
+
+def test_capsize_is_the_process_of_the_step_and_so_gets_its_signals(tmp_path: Path) -> None:
+    assert json.loads(run_step(tmp_path / "job", "parent")[0].stdout) == [os.getpid()]
 
 
 PYTHON = """#!/bin/sh
