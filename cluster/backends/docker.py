@@ -247,7 +247,7 @@ class DockerBackend(Backend):
                 )
             except docker.errors.APIError as error:
                 reason = explanation(error)
-                if "overlap" not in reason.lower():
+                if not any(words in reason.lower() for words in ("overlap", "already used")):  # Docker, Podman
                     raise
                 taken.append(subnet)
                 continue
@@ -258,6 +258,11 @@ class DockerBackend(Backend):
         )
 
     def _taken(self) -> Iterator[ipaddress.IPv4Network]:
+        """Yield the subnets of this machine's interfaces, such as that of a VPN, and those of the engine's networks."""
+        for addresses in psutil.net_if_addrs().values():
+            for each in addresses:
+                with contextlib.suppress(ValueError):  # not IPv4
+                    yield ipaddress.IPv4Network(f"{each.address}/{each.netmask or 32}", strict=False)
         for network in self._client.networks.list():
             for pool in (network.attrs.get("IPAM") or {}).get("Config") or []:
                 with contextlib.suppress(ValueError, KeyError):
