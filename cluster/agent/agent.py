@@ -21,6 +21,7 @@ from capsize.cluster.agent.disks.ext4 import Ext4Disk
 from capsize.cluster.agent.disks.fuse import FuseDisk
 from capsize.cluster.agent.files import Files, empty
 from capsize.cluster.agent.host import TOOLS_ENV, RequestError
+from capsize.cluster.agent.host_lock import HostLock
 from capsize.cluster.agent.limits import ControlGroup
 from capsize.cluster.agent.links.firewall import Firewall, chain_of
 from capsize.cluster.agent.links.probes import LinkProbes
@@ -50,6 +51,7 @@ class Agent:
         "disk": Disk,
         "firewall": Firewall,
         "probes": LinkProbes,
+        "host_lock": HostLock,
         "clock": Clock,
         "limits": ControlGroup,
         "files": Files,
@@ -71,6 +73,7 @@ class Agent:
         self.clock = Clock(os.path.join(self.root, "run"), self.process)
         self.limits = ControlGroup(f"capsize-{self.label}-{self.node}", self.process)
         self.probes = LinkProbes()
+        self.host_lock = HostLock()
         self.files = Files(os.path.join(self.root, "run"), lambda path: self.disk.writing(path))
         self.log_times = LogTimes(os.path.join(self.root, "log"))
         self.stacks = Stacks(self.process, self.log_times)

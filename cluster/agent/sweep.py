@@ -32,9 +32,9 @@ from capsize.cluster.agent.links.firewall import chain_of
 from capsize.cluster.agent.process_table import runs
 
 IMAGE = re.compile(r"^capsize-(?P<label>.+)-n\d+\.img( \(deleted\))?$")
-ROOTS = "/var/tmp/capsize-*-n*"
-ROOT = re.compile(r"^/var/tmp/capsize-(?P<label>.+)-n\d+$")
-PROGRAM = re.compile(r"'(?P<root>/var/tmp/capsize-.+-n\d+)/agent\.zip'.* capsize\.cluster\.(?P<module>[\w.]+) ")
+ROOTS = ("/var/tmp/capsize-*-n*", "/tmp/capsize-*-n*")
+ROOT = re.compile(r"^(?:/var)?/tmp/capsize-(?P<label>.+)-n\d+$")
+PROGRAM = re.compile(r"'(?P<root>(?:/var)?/tmp/capsize-.+-n\d+)/agent\.zip'.* capsize\.cluster\.(?P<module>[\w.]+) ")
 """Matches the script of a program that was started by `launch.command` on a host."""
 
 
@@ -137,7 +137,8 @@ class HostSweep:
         self.removed: list[str] = []
         self.stuck: list[str] = []
         self.programs = dict(programs())
-        self.roots = {root: str(label_of(root)) for root in sorted(glob.glob(ROOTS)) if has_agent(root)}
+        roots = sorted(root for pattern in ROOTS for root in glob.glob(pattern))
+        self.roots = {root: str(label_of(root)) for root in roots if has_agent(root)}
         running = {str(label_of(root)) for root, module in self.programs.values() if module == "agent.server"}
         known = {label for label in running | set(self.roots.values()) if labels is None or label in labels}
         self.doomed = known if force else known - running

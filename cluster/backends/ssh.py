@@ -51,6 +51,8 @@ SILENT_S = 15.0
 """The controller considers a connection lost if it gets no answer to its pings for this long."""
 WAITS_S = 20.0
 """How long the agent waits for a new connection after it has lost one and healed all faults."""
+LOCK_S = 10.0
+"""How long a run waits for a host. The agents of the run before may still be cleaning up."""
 
 
 class SshBackend(Backend):
@@ -106,6 +108,7 @@ class SshBackend(Backend):
         try:
             with ThreadPoolExecutor(count) as pool:
                 self.nodes = tuple(pool.map(self._host, names_of(count, first), self.hosts))
+                self._lock_hosts()
                 self._check_capabilities(pool)
             SupervisedThread("ssh keepalive", self._keep_alive).start()
         except BaseException:
@@ -118,7 +121,9 @@ class SshBackend(Backend):
         client = self.way.connect(where, host)
         with self._lock:
             self._clients[name] = client
-        root = f"/var/tmp/capsize-{self.label}-{name}"
+        # Ubuntu lets other users than root mount a FUSE disk in /tmp, but not in /var/tmp.
+        is_root = self.way.sudo or client.user == "root"
+        root = f"{'/var/tmp' if is_root else '/tmp'}/capsize-{self.label}-{name}"
         self._record("host", host=host.host, root=root)
         config = {
             "label": self.label,
@@ -182,6 +187,17 @@ class SshBackend(Backend):
             with self._lock:
                 self._lost.append(f"{lost}; meanwhile its agent healed {', '.join(healed)}")
         return channel.sendall, answers
+
+    def _lock_hosts(self) -> None:
+        """Keep other runs off these hosts: they would take the same ports, and cut each other's links.
+
+        All runs lock in the same order, so that one of two simultaneous runs gets all its hosts.
+        """
+        for address, node in sorted({node.address: node for node in self.nodes}.items()):
+            if not node.agent.host_lock.take(address, wait_s=LOCK_S):
+                raise BackendError(
+                    f"ssh: {node.name} ({address}) is in use by another run of capsize; wait until that has ended"
+                )
 
     def _check_capabilities(self, pool: ThreadPoolExecutor) -> None:
         """Prepare firewalls and disks. A capability that is missing on one host counts as missing on all."""

@@ -1,13 +1,11 @@
-"""Reads the settings for a host from ~/.ssh/config and /etc/ssh/ssh_config; `ssh -G` resolves them, if it exists."""
+"""Reads the settings for a host from ~/.ssh/config and /etc/ssh/ssh_config, as `ssh -G` resolves them."""
 
 from __future__ import annotations
 
-import logging
 import os
 import pwd
 import re
 import shlex
-import shutil
 import subprocess
 import tempfile
 from collections.abc import Iterator, Sequence
@@ -18,8 +16,6 @@ import paramiko
 
 from capsize.cluster.backends.nodes_file import Host
 from capsize.errors import BackendError, UsageError
-
-log = logging.getLogger(__name__)
 
 SYSTEM = Path("/etc/ssh/ssh_config")
 KNOWN_HOSTS = {"userknownhostsfile": "~/.ssh/known_hosts", "globalknownhostsfile": "/etc/ssh/ssh_known_hosts"}
@@ -90,16 +86,13 @@ def settings_of(name: str) -> HostSettings:
         )
     except (paramiko.SSHException, subprocess.TimeoutExpired, UsageError, ValueError) as error:
         raise BackendError(f"ssh: {user}, host {name}: {error}") from None
-    except ImportError:  # paramiko needs another library for `Match exec`
-        log.warning("ssh: ignoring %s: it uses `Match exec`, which needs the program ssh", user)
-        return HostSettings(name, known_hosts=tuple(_files(list(KNOWN_HOSTS.values()))))
+    except FileNotFoundError:
+        raise BackendError("ssh: the program ssh is missing; install OpenSSH's client on this machine") from None
 
 
 def _configuration(name: str, files: Sequence[Path]) -> str:
-    """Return the text of a configuration for the host `name`. Without the program ssh, `Include` has no effect."""
+    """Return what `ssh -G` prints for the host `name`."""
     files = [path for path in files if os.access(path, os.R_OK)]
-    if not shutil.which("ssh"):
-        return "".join(f"Host *\n{path.read_text(errors='replace')}\n" for path in files)
     # ssh would look in the home folder of the account, not in $HOME.
     with tempfile.NamedTemporaryFile("w") as both:
         both.writelines(f'Include "{path}"\n' for path in files)

@@ -6,6 +6,7 @@ import base64
 import contextlib
 import getpass
 import logging
+import random
 import shlex
 import time
 from collections.abc import Sequence
@@ -27,8 +28,10 @@ logging.getLogger("paramiko").addHandler(logging.NullHandler())  # else it print
 SSH_PORT = 22
 CONNECT_S = 10.0
 COMMAND_S = 30.0
-TRIES = 3
+TRIES = 5
 """How often to try to connect: sshd drops some of many simultaneous connections."""
+RETRY_DELAY_S = 0.4
+"""The pause grows by up to this with each try. It is random, so that the nodes do not all return at once."""
 KEEPALIVE_S = 5.0
 
 
@@ -53,6 +56,7 @@ class Connection(paramiko.SSHClient):
     through: Connection | None = None
     address = ""
     """The name or address to which it connected."""
+    user = ""
     direct = True
 
     def offer_only(self, identities: Sequence[Path]) -> None:
@@ -111,7 +115,7 @@ class Connector:
         if key is not None:
             keys = {"pkey": _private_key(key), "look_for_keys": False, "allow_agent": False}
         for attempt in range(TRIES):
-            time.sleep(0.3 * attempt)
+            time.sleep(RETRY_DELAY_S * attempt * random.SystemRandom().uniform(0.3, 1))
             client = self._new_client(settings, port)
             try:
                 if settings.only_these_keys and settings.keys and key is None:
@@ -135,7 +139,9 @@ class Connector:
                 transport = client.get_transport()
                 unknown = "not found in known_hosts" in str(error)
                 # After several keys, paramiko raises the last file's error, although the host refused all keys.
-                none_fits = isinstance(error, paramiko.SSHException) and transport is not None and transport.is_active()
+                # A transport stays active after a timeout, too, but then it has not finished the key exchange.
+                is_connected = transport is not None and transport.is_active() and transport.initial_kex_done
+                none_fits = isinstance(error, paramiko.SSHException) and is_connected
                 client.close()
                 if refused or (none_fits and not unknown):
                     tried = ", ".join(map(str, [key] if key else settings.keys))
@@ -152,7 +158,7 @@ class Connector:
             transport = client.get_transport()
             assert transport is not None
             transport.set_keepalive(int(KEEPALIVE_S))
-            client.through, client.address = through, settings.address
+            client.through, client.address, client.user = through, settings.address, user
             client.direct = through is None and not settings.command
             return client
         raise BackendError(f"{where}: no connection after {TRIES} tries: {last}") from None

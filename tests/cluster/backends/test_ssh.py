@@ -51,7 +51,8 @@ def left_on_host(hosts: Hosts) -> list[str]:
     """Return what is on the host, as its own docker agent sees it, of processes, folders, mounts and firewall rules."""
     (host,) = hosts.engine.nodes
     script = (
-        f"ls -d /var/tmp/capsize-{LABEL}-*; grep capsize-{LABEL}- /proc/mounts; iptables -S | grep CAPSIZE;"
+        f"ls -d /var/tmp/capsize-{LABEL}-* /tmp/capsize-{LABEL}-*;"
+        f" grep capsize-{LABEL}- /proc/mounts; iptables -S | grep CAPSIZE;"
         f" grep -lz CAPSIZE_RUN={LABEL}$ /proc/[0-9]*/environ"
     )
     return host.run(["sh", "-c", f"({script}) 2>/dev/null"]).out.split("\n")[:-1]
@@ -234,7 +235,7 @@ def test_a_key_with_a_passphrase_gets_the_advice_about_ssh_agent(tmp_path: Path,
 
 def test_a_host_that_nobody_answers_at_is_told_after_a_few_tries() -> None:
     nobody = SshBackend(LABEL, hosts=[Host("127.0.0.1", port=1)], user="root")
-    with pytest.raises(BackendError, match=r"ssh: n1 \(127.0.0.1\): no connection after 3 tries"):
+    with pytest.raises(BackendError, match=r"ssh: n1 \(127.0.0.1\): no connection after 5 tries"):
         nobody.create(1)
 
 
@@ -246,7 +247,7 @@ def test_a_host_where_no_sshd_answers_is_told_in_one_line(tmp_path: Path) -> Non
         command = [sys.executable, "-m", "capsize", "run", "--nodes-file", "hosts", "--nodes", "1"]
         done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False, timeout=60)
     assert done.returncode == 255
-    assert re.fullmatch(r"capsize: ssh: n1 \(127.0.0.1\): no connection after 3 tries: [^\n]+\n", done.stderr)
+    assert re.fullmatch(r"capsize: ssh: n1 \(127.0.0.1\): no connection after 5 tries: [^\n]+\n", done.stderr)
 
 
 def _hang_up(server: socket.socket) -> None:

@@ -11,15 +11,12 @@ from capsize.cluster.backends.nodes_file import Host
 from capsize.cluster.backends.ssh_config import hosts_before, settings_of
 from capsize.errors import BackendError
 
-WITH_SSH = pytest.mark.parametrize("folder", ["ssh"], indirect=True)
 pytestmark = pytest.mark.program("ssh")
 
 
-@pytest.fixture(params=["ssh", "no ssh"])
-def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, request: pytest.FixtureRequest) -> Path:
+@pytest.fixture
+def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """The ~/.ssh of a user, with a key and known hosts."""
-    if request.param == "no ssh":
-        monkeypatch.setenv("PATH", "")
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.setattr("capsize.cluster.backends.ssh_config.SYSTEM", tmp_path / "ssh_config")
     ssh = tmp_path / ".ssh"
@@ -67,7 +64,6 @@ def test_known_hosts_may_have_spaces_in_their_names(folder: Path) -> None:
     assert settings_of("one").known_hosts[:2] == (folder / "lab of mine", folder / "known_lab")
 
 
-@WITH_SSH
 def test_a_setting_without_a_value_as_openssh_8_5_prints_it_is_ignored(
     folder: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -77,7 +73,6 @@ def test_a_setting_without_a_value_as_openssh_8_5_prints_it_is_ignored(
     assert (settings_of("one").address, settings_of("one").port) == ("10.0.0.1", 2200)
 
 
-@WITH_SSH
 def test_included_files_count_and_the_users_own_word_goes_before_the_systems(folder: Path) -> None:
     (folder / "lab.d").mkdir()
     (folder / "lab.d" / "one.conf").write_text("Host one\n  HostName 10.0.0.1\n")
@@ -101,7 +96,6 @@ def test_the_way_through_other_hosts_has_all_of_them_the_nearest_first(folder: P
     assert way == (Host("gate"), Host("middle", "ops", 2222), Host("near"))
 
 
-@WITH_SSH
 @pytest.mark.parametrize(
     ("config", "problem"),
     [
@@ -114,3 +108,9 @@ def test_what_ssh_would_refuse_is_one_line(folder: Path, config: str, problem: s
     (folder / "config").write_text(config)
     with pytest.raises(BackendError, match=problem):
         hosts_before("one", settings_of("one"))
+
+
+def test_a_missing_ssh_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("PATH", "")
+    with pytest.raises(BackendError, match="install OpenSSH's client"):
+        settings_of("one")
