@@ -1,6 +1,6 @@
 """The rules of Raft: for each, the mutants of the reference Raft that break it, and the tests that catch them.
 
-tools/rules_page.py writes docs/reference/rules.md from this table, and tests/nemesis/test_rules.py plays its rows.
+tools/rules_page.py writes docs/reference/rules.md from this table. tests/selftest/test_rule_tests.py plays its rows.
 """
 
 from __future__ import annotations
@@ -56,12 +56,15 @@ RULES: tuple[Rule, ...] = (
         "elections",
         "A node votes for at most one candidate in a term.",
         "§5.2",
-        (),
+        ("election:rivals",),
         (
-            Uncaught("vote.twice"),
+            Caught("vote.twice", "election:rivals"),
             Uncaught("vote.candidate_also_votes"),
-            Uncaught("vote.cleared_on_stepdown"),
-            Uncaught("vote.carried_to_new_term"),
+            Uncaught(
+                "vote.cleared_on_stepdown",
+                "Nothing outside shows it: the entries of that term already stop a second vote.",
+            ),
+            Caught("vote.carried_to_new_term", "restart:vote"),
         ),
     ),
     Rule(
@@ -71,9 +74,11 @@ RULES: tuple[Rule, ...] = (
         "§5.2; thesis §9.6",
         (),
         (
-            Uncaught("vote.accept_stale_response"),
-            Uncaught("vote.count_duplicates"),
-            Uncaught("vote.prevote_counts"),
+            Uncaught(
+                "vote.accept_stale_response", "No test catches it yet: one message must arrive a whole election late."
+            ),
+            Uncaught("vote.count_duplicates", "Nothing outside shows it: TCP delivers no message twice."),
+            Uncaught("vote.prevote_counts", "No test catches it yet: one message must arrive a whole election late."),
         ),
     ),
     Rule(
@@ -81,11 +86,16 @@ RULES: tuple[Rule, ...] = (
         "elections",
         "A voter refuses a candidate whose log is older than its own: by the last term, and then by length.",
         "§5.4.1",
-        ("leader/stuck-disk/commands/few/plain/votes", "follower/paused/snapshot/few/plain/votes"),
         (
-            Uncaught("vote.no_uptodate_check"),
-            Uncaught("vote.uptodate_term_only"),
-            Uncaught("vote.uptodate_vector"),
+            "election:longer-log",
+            "leader/stuck-disk/commands/few/plain/votes",
+            "follower/paused/snapshot/few/plain/votes",
+        ),
+        (
+            Caught("vote.no_uptodate_check", "election:longer-log"),
+            Caught("vote.uptodate_term_only", "follower/paused/snapshot/few/plain/votes"),
+            Caught("vote.uptodate_index_only", "election:longer-log"),
+            Caught("vote.uptodate_vector", "election:longer-log"),
         ),
     ),
     Rule(
@@ -93,10 +103,21 @@ RULES: tuple[Rule, ...] = (
         "elections",
         "A node adopts any newer term that it sees, and rejects requests of older terms.",
         "§5.1",
-        (),
+        ("election:higher-term",),
         (
-            Uncaught("term.no_stepdown"),
-            Uncaught("term.accept_stale_ae"),
+            Caught("term.no_stepdown", "election:higher-term"),
+            Uncaught("term.accept_stale_ae", "No test catches it yet: one message must arrive a whole election late."),
+        ),
+    ),
+    Rule(
+        "stand-again",
+        "elections",
+        "A node without a leader keeps running, and stands again after each timeout, until one is elected.",
+        "§5.2",
+        ("election:split", "restart:alone"),
+        (
+            Caught("stall.stands_once", "election:split"),
+            Caught("stall.exits_without_leader", "restart:alone"),
         ),
     ),
     Rule(
@@ -104,10 +125,10 @@ RULES: tuple[Rule, ...] = (
         "elections",
         "A leader that hears no majority, or cannot write, lets another node take over.",
         "thesis §6.2",
-        (),
+        ("old-leader:useless",),
         (
-            Uncaught("stall.leader_without_majority"),
-            Uncaught("stall.leader_without_disk"),
+            Caught("stall.leader_without_majority", "old-leader:useless"),
+            Caught("stall.leader_without_disk", "old-leader:useless"),
         ),
     ),
     Rule(
@@ -118,7 +139,7 @@ RULES: tuple[Rule, ...] = (
         (),
         (
             Uncaught("leader.append_after_stepdown"),
-            Uncaught("disk.same_term_rewrite"),
+            Caught("disk.same_term_rewrite", "restart:power"),
         ),
     ),
     Rule(
@@ -128,9 +149,13 @@ RULES: tuple[Rule, ...] = (
         "§5.3",
         ("old-leader:cut-off", "leader/cut/commands/hundreds/plain/leads"),
         (
-            Uncaught("log.no_prev_check"),
-            Uncaught("log.prev0_blind_append"),
-            Uncaught("snap.boundary_ae"),
+            Caught("log.no_prev_check", "election:longer-log"),
+            Uncaught(
+                "log.prev0_blind_append", "No test catches it yet: one message must arrive a whole election late."
+            ),
+            Uncaught(
+                "snap.boundary_ae", "No test catches it yet: a conflict must lie exactly at the index of the snapshot."
+            ),
         ),
     ),
     Rule(
@@ -140,9 +165,9 @@ RULES: tuple[Rule, ...] = (
         "§5.3",
         ("lost-tail",),
         (
-            Uncaught("log.never_truncate"),
-            Uncaught("log.no_tail_truncate"),
-            Uncaught("log.truncate_always"),
+            Caught("log.never_truncate", "lost-tail"),
+            Caught("log.no_tail_truncate", "lost-tail"),
+            Caught("log.truncate_always", "no-fault"),
         ),
     ),
     Rule(
@@ -150,11 +175,11 @@ RULES: tuple[Rule, ...] = (
         "replication",
         "A leader counts only what a follower has verified and acknowledged in the current term.",
         "§5.3, Figure 2",
-        (),
+        ("second-term:acknowledged",),
         (
-            Uncaught("log.acks_not_reset"),
-            Uncaught("log.stale_ack"),
-            Uncaught("log.ack_own_last_index"),
+            Caught("log.acks_not_reset", "second-term:acknowledged"),
+            Uncaught("log.stale_ack", "No test catches it yet: one message must arrive a whole election late."),
+            Caught("log.ack_own_last_index", "lost-tail"),
         ),
     ),
     Rule(
@@ -162,19 +187,19 @@ RULES: tuple[Rule, ...] = (
         "replication",
         "A majority serves clients, however far another follower lags.",
         "§2",
-        (),
-        (Uncaught("stall.waits_for_slowest"),),
+        ("restart:alone",),
+        (Caught("stall.waits_for_slowest", "restart:alone"),),
     ),
     Rule(
         "majority",
         "commitment",
         "An election and a commit each need more than half of the voters.",
         "§5.2, §5.3",
-        (),
+        ("old-leader:half",),
         (
             Caught("quorum.minority", "old-leader:cut-off"),
-            Uncaught("quorum.offbyone_even"),
-            Uncaught("quorum.unsorted_match"),
+            Caught("quorum.offbyone_even", "old-leader:half"),
+            Caught("quorum.unsorted_match", "lost-tail"),
         ),
     ),
     Rule(
@@ -183,15 +208,15 @@ RULES: tuple[Rule, ...] = (
         "A leader commits by counting replicas only for an entry of its own term.",
         "§5.4.2, Figure 8",
         ("lost-tail:figure-8",),
-        (Uncaught("commit.old_term"),),
+        (Caught("commit.old_term", "lost-tail:figure-8"),),
     ),
     Rule(
         "commit-only-grows",
         "commitment",
         "The commit index of a running node never decreases.",
         "Figure 2",
-        (),
-        (Uncaught("commit.regress"),),
+        ("new-leader:lower-commit",),
+        (Caught("commit.regress", "new-leader:lower-commit"),),
     ),
     Rule(
         "apply-committed",
@@ -212,10 +237,10 @@ RULES: tuple[Rule, ...] = (
         ("no-fault", "second-term"),
         (
             Caught("sm.random", "no-fault"),
-            Uncaught("sm.map_order"),
-            Uncaught("sm.local_error"),
-            Uncaught("txn.two_halves"),
-            Uncaught("txn.early_reads"),
+            Caught("sm.map_order", "no-fault"),
+            Caught("sm.local_error", "restart"),
+            Uncaught("txn.two_halves", "It needs a workload with transactions."),
+            Uncaught("txn.early_reads", "It needs a workload with transactions."),
         ),
     ),
     Rule(
@@ -223,12 +248,12 @@ RULES: tuple[Rule, ...] = (
         "persistence",
         "A node has its term and its vote on disk before it answers or asks for votes.",
         "Figure 2; thesis §3.8",
-        (),
+        ("restart:vote",),
         (
-            Uncaught("vote.no_persist"),
-            Uncaught("vote.no_fsync"),
-            Uncaught("vote.reply_before_persist"),
-            Uncaught("term.no_persist"),
+            Caught("vote.no_persist", "restart:vote"),
+            Caught("vote.no_fsync", "restart:vote"),
+            Caught("vote.reply_before_persist", "restart:vote"),
+            Caught("term.no_persist", "restart:vote"),
         ),
     ),
     Rule(
@@ -238,11 +263,11 @@ RULES: tuple[Rule, ...] = (
         "Figure 2; thesis §3.8, §10.2.1",
         ("restart:power",),
         (
-            Uncaught("disk.ack_before_fsync"),
-            Uncaught("disk.leader_no_fsync"),
-            Uncaught("disk.stale_last_written"),
-            Uncaught("disk.no_folder_sync"),
-            Uncaught("disk.rename_unsynced"),
+            Caught("disk.ack_before_fsync", "restart:power"),
+            Caught("disk.leader_no_fsync", "restart:power"),
+            Caught("disk.stale_last_written", "lost-tail"),
+            Caught("disk.no_folder_sync", "restart:power"),
+            Caught("disk.rename_unsynced", "restart:power"),
         ),
     ),
     Rule(
@@ -250,8 +275,16 @@ RULES: tuple[Rule, ...] = (
         "persistence",
         "A write or fsync that has failed never counts as done.",
         "thesis §3.8",
-        ("failing-disk",),
-        (Uncaught("vote.write_error_ignored"),),
+        (
+            "failing-disk:write",
+            "failing-disk:sync",
+            "failing-disk",
+        ),
+        (
+            Caught("vote.write_error_ignored", "failing-disk"),
+            Caught("disk.failed_write_skipped", "failing-disk:write"),
+            Caught("disk.fsync_retried", "failing-disk:sync"),
+        ),
     ),
     Rule(
         "recovery",
@@ -260,13 +293,13 @@ RULES: tuple[Rule, ...] = (
         "thesis §3.8",
         ("restart",),
         (
-            Uncaught("apply.leader_only"),
-            Uncaught("apply.twice_after_restart"),
-            Uncaught("recover.append_after_torn_tail"),
-            Uncaught("recover.crc_truncate_middle"),
-            Uncaught("upgrade.old_records_lose_client"),
-            Uncaught("force.drops_log"),
-            Uncaught("restore.skips_source"),
+            Caught("apply.leader_only", "restart"),
+            Uncaught("apply.twice_after_restart", "Registers hide it; `restart` catches it with `--workload append`."),
+            Caught("recover.append_after_torn_tail", "restart:power"),
+            Uncaught("recover.crc_truncate_middle", "It needs damage to synced data, which no default run does."),
+            Uncaught("upgrade.old_records_lose_client", "It needs an operator's step, which no default run takes."),
+            Uncaught("force.drops_log", "It needs an operator's step, which no default run takes."),
+            Uncaught("restore.skips_source", "It needs an operator's step, which no default run takes."),
         ),
     ),
     Rule(
@@ -309,8 +342,13 @@ RULES: tuple[Rule, ...] = (
         "§7",
         ("restart:snapshot",),
         (
-            Uncaught("snap.index_mismatch"),
-            Uncaught("txn.cut_by_snapshot"),
+            Uncaught(
+                "snap.index_mismatch",
+                "Nothing outside shows it: request ids keep the last entry from taking effect twice.",
+            ),
+            Caught("snap.state_lags", "restart:snapshot"),
+            Caught("snap.not_loaded", "restart:snapshot"),
+            Uncaught("txn.cut_by_snapshot", "It needs a workload with transactions."),
         ),
     ),
     Rule(
@@ -318,10 +356,10 @@ RULES: tuple[Rule, ...] = (
         "snapshots",
         "A node discards entries only after their snapshot is on disk.",
         "§7; thesis §5.1",
-        ("snapshot-crash", "snapshot-crash:received"),
+        ("follower/cut/snapshot/few/failed-rename/leads", "snapshot-crash", "snapshot-crash:received"),
         (
-            Uncaught("snap.nonatomic_write"),
-            Uncaught("snap.write_error_ignored"),
+            Caught("snap.nonatomic_write", "snapshot-crash"),
+            Caught("snap.write_error_ignored", "follower/cut/snapshot/few/failed-rename/leads"),
         ),
     ),
     Rule(
@@ -330,15 +368,21 @@ RULES: tuple[Rule, ...] = (
         "An installed snapshot replaces the node's state.",
         "§7, Figure 13",
         ("installed-snapshot",),
-        (Uncaught("snap.no_reset_state"),),
+        (Caught("snap.no_reset_state", "installed-snapshot"),),
     ),
     Rule(
         "snapshot-arrives",
         "snapshots",
         "A follower that needs discarded entries gets a snapshot, whatever its size and however often that fails.",
         "§7",
-        ("broken-transfer",),
-        (Uncaught("stall.no_snapshot_sent"),),
+        (
+            "large-snapshot",
+            "broken-transfer",
+        ),
+        (
+            Caught("stall.no_snapshot_sent", "installed-snapshot"),
+            Caught("stall.snapshot_too_large", "large-snapshot"),
+        ),
     ),
     Rule(
         "read-confirms-leader",
@@ -366,10 +410,14 @@ RULES: tuple[Rule, ...] = (
         "reads",
         "A node answers a read only after it has applied all that was committed before the read arrived.",
         "thesis §6.4",
-        ("lagging-follower", "leader/slow-apply/commands/few/plain/answers"),
+        (
+            "follower/slow-sync/commands/few/plain/answers",
+            "lagging-follower",
+            "leader/slow-apply/commands/few/plain/answers",
+        ),
         (
             Caught("read.follower_local", "lagging-follower"),
-            Uncaught("read.index_no_wait_apply"),
+            Caught("read.index_no_wait_apply", "follower/slow-sync/commands/few/plain/answers"),
         ),
     ),
     Rule(
@@ -400,7 +448,7 @@ RULES: tuple[Rule, ...] = (
         "A follower that forwards commands passes each on once, and goes on with the next leader.",
         "thesis §6.2",
         ("forwarding-follower",),
-        (Uncaught("stall.forwarding_ends"),),
+        (Caught("stall.forwarding_ends", "old-leader:useless"),),
     ),
     Rule(
         "exactly-once",
@@ -409,10 +457,10 @@ RULES: tuple[Rule, ...] = (
         "§8; thesis §6.3",
         ("resent-commands",),
         (
-            Uncaught("dedup.none"),
-            Uncaught("dedup.evict_early"),
-            Uncaught("dedup.not_in_snapshot"),
-            Uncaught("snap.no_sessions"),
+            Caught("dedup.none", "resent-commands"),
+            Caught("dedup.evict_early", "resent-commands"),
+            Caught("dedup.not_in_snapshot", "resent-commands"),
+            Caught("snap.no_sessions", "resent-commands"),
         ),
     ),
 )

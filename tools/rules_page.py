@@ -20,7 +20,7 @@ capsize run --opt trace=off --opt mutant=log.never_truncate --faults lost-tail  
 
 Each rule has *mutants*: versions of the reference Raft that break it. A [test](scenarios.md) is listed for a mutant
 only if it has caught that mutant from outside: through clients, `status` and the disk, without traces. That holds for
-{caught} of the {total} mutants.
+{caught} of the {total} mutants. Where a race or the seed decides, a test may need several tries.
 
 **What a valid run covers.** If a test has *passed*, your server was in the state in which its mutants fail, and behaved
 correctly. A test that was only *played*, or was missed, covers nothing for certain. Neither does a valid run exclude

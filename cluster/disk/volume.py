@@ -216,11 +216,16 @@ class Volume:
         if fresh and self.failing and fnmatch(name, self.failing_files) and not name.startswith(OURS):
             self.failing -= 1
             self.failed += 1
-            for change in fresh:
-                change.lost = change.length > 0  # a new size is in the journal, not in the failed pages
+            self.lose_pages(inode)
             raise OSError(errno.EIO, "injected fsync failure")
         self.journaled = inode.journaled = self.name_count
         return self.make_durable(inode, fresh)
+
+    @staticmethod
+    def lose_pages(inode: Inode) -> None:
+        """Let a file's unsynced pages count as clean, as Linux does after a failed fsync. No later one writes them."""
+        for change in inode.unsynced():
+            change.lost = change.length > 0  # a new size is in the journal, not in the failed pages
 
     def make_durable(self, inode: Inode, fresh: list[Change]) -> Synced | None:
         """Bring the oldest unsynced changes of a file to the disk."""

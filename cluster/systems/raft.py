@@ -63,6 +63,13 @@ SETTINGS_PER_NODE = (
 )  # fmt: skip
 """The options that `own_settings` may change for one node."""
 ROUGH_NETWORK = {"loss": 0.03, "doubled": 0.2, "late": 0.2, "late_ms": [20, 400]}
+STYLES: Mapping[str, Mapping[str, str]] = {
+    "plain": {},
+    "logged-reads": {"quirk": "reads.through_log"},
+    "paper": {"pre_vote": "off", "check_quorum": "off", "protect_leader": "off"},
+    "batches": {"quirk": "messages.batched"},
+}
+"""Common kinds of servers, as options. A test that works on one of them may miss its state on another."""
 READS = frozenset({"get", "read"})
 NEEDS_HOOKS = {
     "members": {"status"},
@@ -111,6 +118,7 @@ class ReferenceRaft(System):
         "disk_format": "1, or 2: the format of new log records and snapshots; for upgrades (--then disk_format=2)",
         "mutant": "bugs to plant, comma-separated (capsize list mutants)",
         "quirk": "behaviour that is unusual and correct, comma-separated (capsize list quirks)",
+        "style": "plain, logged-reads, paper (no pre-vote, no check of the quorum) or batches: sets other options",
         "election_timeout_ms": "the range for random election timeouts, default 300-600",
         "heartbeat_ms": "the leader's heartbeat interval, default 50",
         "trace": "on, or off: do not record the nodes' events",
@@ -149,6 +157,8 @@ class ReferenceRaft(System):
 
     def __init__(self, **options: Any) -> None:
         super().__init__(**options)
+        style = STYLES[choice(options, "style", tuple(STYLES))]
+        options = {**style, **options, "quirk": f"{style.get('quirk', '')},{options.get('quirk', '')}"}
         self._pasts: dict[str, Past] = {}
         self.disk_format = int(choice(options, "disk_format", ("1", "2")))
         self.fsync = choice(options, "fsync", ("on", "off")) == "on"

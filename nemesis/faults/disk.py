@@ -78,10 +78,10 @@ def _end_failing(active: ActiveFaults, node: Node) -> None:
 
 
 def _restart_after_failure(active: ActiveFaults, node: Node) -> None:
-    """Restart the server, as an operator would: after an error of its disk, it may rightly stop working."""
+    """Reboot the node, as an operator would: after an error of its disk, the server may rightly stop working."""
     node.disk.fail_operation(None)
     node.kill(wait_s=2.0)
-    active.start(node)
+    reboot_if_down(active, node)
 
 
 STATES["failing"] = State(undo=_restart_after_failure, disk=True, gone=True, ends=True)
@@ -243,9 +243,10 @@ class FailFsync(DiskFault):
 
 @dataclass(frozen=True)
 class FailOperation(DiskFault):
-    """Make one write, sync or rename fail, then restart the node.
+    """Make one write, sync or rename fail, then reboot the node.
 
-    The call returns EIO and has no effect. The server may exit, but must lose nothing that it has acknowledged.
+    The call returns EIO and has no effect. A failed sync also loses its pages, as with `FailFsync`, and the reboot
+    shows that. The server may exit, but must lose nothing that it has acknowledged.
     """
 
     operation: str = "write **"
@@ -255,7 +256,7 @@ class FailOperation(DiskFault):
 
     word = "fail-operation"
     state = "failing"
-    needs = frozenset({"processes", "fuse"})
+    needs = frozenset({"processes", "power", "fuse"})
     hits = ("leader", "one")
 
     def __post_init__(self) -> None:

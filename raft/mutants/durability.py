@@ -6,9 +6,11 @@ from pathlib import Path
 
 from ..core import Core
 from ..events import WriteFailed
+from ..log import Entry
 from ..persistence.segments import Segment, SegmentedLog
 from ..persistence.storage import DiskStorage
 from ..server import PendingWrite
+from ..state_machine import Result
 from . import mutant
 
 
@@ -61,6 +63,41 @@ class StaleLastWritten(Core):
 class WriteErrorIgnored(Core):
     def on_write_failed(self, event: WriteFailed) -> None:
         self.writes_durable(event.write)
+
+
+@mutant(
+    "disk.failed_write_skipped",
+    "after a failed write the server goes on, and does not apply the entries of that write",
+    "I17",
+    bites_with="--disk fuse --faults failing-disk:write",
+)
+class FailedWriteSkipped(Core):
+    skipped = range(0)
+
+    def on_write_failed(self, event: WriteFailed) -> None:
+        self.skipped = self.skipped or range(self.durable_index + 1, self.log.last_index + 1)
+        self.writes_durable(event.write)
+
+    def execute(self, entry: Entry) -> Result:
+        return Result("ok") if entry.index in self.skipped else super().execute(entry)
+
+
+class _RetriesSync(SegmentedLog):
+    def sync(self) -> None:
+        try:
+            super().sync()
+        except OSError:
+            super().sync()
+
+
+@mutant(
+    "disk.fsync_retried",
+    "a failed fsync is repeated, and the second one counts although the pages are lost",
+    "durability",
+    bites_with="--disk fuse --faults failing-disk:sync",
+)
+class FsyncRetried(DiskStorage):
+    log_class = _RetriesSync
 
 
 class _AppendsBehindTornTail(SegmentedLog):

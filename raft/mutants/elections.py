@@ -70,6 +70,12 @@ class VoteUpToDateTermOnly(Core):
         return term >= self.log.last.term
 
 
+@mutant("vote.uptodate_index_only", "a voter compares only the lengths of the logs, not their last terms", "I5", "I6")
+class VoteUpToDateIndexOnly(Core):
+    def candidate_is_up_to_date(self, index: int, term: int) -> bool:
+        return index >= self.log.last.index
+
+
 @mutant(
     "vote.uptodate_vector",
     "a voter demands a higher index and a higher term, so sometimes no server can win",

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import contextlib
+import json
 from typing import Any
 
 from ..core import Core
 from ..events import Snapshot
-from ..log import Position
+from ..log import Entry, Position
 from ..messages import AppendEntries
 from ..persistence.storage import DiskStorage
 from ..replication import Progress
@@ -26,6 +27,37 @@ class SnapshotIndexMismatch(Core):
         term = self.log.term_at(index)
         assert term is not None
         return Position(index, term)
+
+
+@mutant(
+    "snap.state_lags",
+    "a snapshot lacks the effect of the last entry that it claims to cover",
+    "I17",
+    bites_with="--opt snapshot_every=20",
+)
+class SnapshotStateLags(Core):
+    earlier: str | None = None
+
+    def apply_entry(self, entry: Entry) -> None:
+        self.earlier = json.dumps(self.machine.dump())
+        super().apply_entry(entry)
+
+    def snapshot_content(self) -> dict[str, Any]:
+        return super().snapshot_content() if self.earlier is None else json.loads(self.earlier)
+
+
+@mutant(
+    "snap.not_loaded",
+    "a restarted server continues after the index of its snapshot, but with an empty state",
+    "I17",
+    bites_with="--opt snapshot_every=20",
+)
+class SnapshotNotLoaded(Core):
+    def load_snapshot(self, snapshot: Snapshot) -> None:
+        empty = self.machine.dump()
+        super().load_snapshot(snapshot)
+        if snapshot is self.recovered.snapshot:
+            self.machine.load(empty)
 
 
 @mutant(

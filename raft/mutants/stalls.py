@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from ..core import Core
-from ..server import LEADER
+from ..server import CANDIDATE, LEADER, MS
 from . import mutant
 
 WINDOW = 20
@@ -70,3 +70,34 @@ class StallForwardingEnds(Core):
 class StallNoSnapshotSent(Core):
     def send_snapshot(self, peer: str) -> None:
         return
+
+
+@mutant("stall.stands_once", "a candidate that has not won never stands again", "liveness")
+class StallStandsOnce(Core):
+    def may_campaign(self) -> bool:
+        return self.role != CANDIDATE and super().may_campaign()
+
+
+@mutant("stall.exits_without_leader", "a restarted server exits if it finds no leader within 3 s", "liveness")
+class StallExitsWithoutLeader(Core):
+    alone_since_ns: int | None = None
+
+    def election_timed_out(self) -> None:
+        self.alone_since_ns = self.alone_since_ns or self.now_ns
+        is_alone = self.boot > 1 and self.leader_heard_ns < 0 and self.log.last.term <= self.recovered.term
+        if is_alone and self.now_ns - self.alone_since_ns > 3000 * MS:
+            self.halt("no leader was found")
+        else:
+            super().election_timed_out()
+
+
+@mutant(
+    "stall.snapshot_too_large",
+    "a snapshot of more than 4 MB exceeds the limit of a message, and never arrives",
+    "liveness",
+    bites_with="--workload large --faults large-snapshot",
+)
+class StallSnapshotTooLarge(Core):
+    def send_snapshot(self, peer: str) -> None:
+        if self.snapshot is None or len(self.snapshot.data) <= 4 << 20:
+            super().send_snapshot(peer)

@@ -1,4 +1,4 @@
-"""The table of rules is complete, and its page is current."""
+"""The table of rules is complete, and its page is current. tests/selftest/test_rule_tests.py plays its rows."""
 
 import runpy
 from pathlib import Path

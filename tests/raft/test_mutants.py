@@ -56,6 +56,9 @@ def test_a_mutant_is_one_class_with_few_lines(mutant):
 def test_only_these_mutants_are_spared_the_simulator_and_a_golden_trial() -> None:
     spared = {bug.name for bug in catalogue() if bug.needs_real_nodes and not bug.name.startswith("txn.")}
     assert spared == {
+        "disk.failed_write_skipped",
+        "disk.fsync_retried",
+        "stall.snapshot_too_large",
         "disk.no_folder_sync",
         "disk.rename_unsynced",
         "snap.write_error_ignored",

@@ -29,6 +29,7 @@ def test_a_scenario_uses_only_documented_members(file):
     nodes = list(ast.walk(ast.parse(file.read_text(encoding="utf-8"))))
     attributes = [node for node in nodes if isinstance(node, ast.Attribute)]
     ours = {name for kind in (testing.Objects, testing.ManualNemesis, NodeWatch, ArmedFault) for name in vars(kind)}
+    ours -= {"close"}  # an ExitStack has that, too
     attributes = [each for each in attributes if receiver(each) != "stage" and not each.attr.startswith("__")]
     used = {each.attr for each in attributes if receiver(each) in ("session", "nemesis") or each.attr in ours}
     assert used - DOCUMENTED == set()

@@ -11,15 +11,15 @@ from pathlib import Path
 import pytest
 from retry import expect_exit
 
+from capsize.nemesis.rules import RULES, Caught
 from capsize.nemesis.scenario import SCENARIOS
 from capsize.run.scenarios.builtin import FUNCTIONS
 
 ROOT = Path(__file__).resolve().parents[3]
 GUIDES_TEST = ROOT / "bench" / "planted" / "brook" / "capsize-tests" / "test_second_term.py"
 REAL = [pytest.mark.slow, pytest.mark.realtime, pytest.mark.fuse, pytest.mark.download, pytest.mark.program("go")]
-IN_CI = {"restart:power"}
-"""Its bug is in the reference Raft, which needs no compiler."""
 TRIES = 5
+WITH_MUTANT = {entry.test for rule in RULES for entry in rule.mutants if isinstance(entry, Caught)}
 WITH_OWN_NAME = [name for name in SCENARIOS if "/" not in name]
 
 
@@ -31,14 +31,14 @@ def bench(monkeypatch):
 
 def test_every_scenario_has_a_function_and_all_that_have_a_name_of_their_own_have_a_planted_bug(bench):
     assert FUNCTIONS.keys() == {name for name, kind in SCENARIOS.items() if kind.parts is None}
-    assert bench.PLANTED.keys() == set(WITH_OWN_NAME)
+    assert set(WITH_OWN_NAME) - WITH_MUTANT <= bench.PLANTED.keys() <= set(WITH_OWN_NAME)
 
 
-@pytest.mark.parametrize(
-    "scenario",
-    [pytest.param(name, marks=REAL if name in IN_CI else [*REAL, pytest.mark.long]) for name in WITH_OWN_NAME],
-)
+@pytest.mark.long
+@pytest.mark.parametrize("scenario", [pytest.param(name, marks=REAL) for name in WITH_OWN_NAME])
 def test_a_scenario_finds_its_bug(bench, scenario, tmp_path):
+    if scenario not in bench.PLANTED:
+        pytest.skip("tests/selftest/test_rule_tests.py plays its mutant")
     assert any(bench.finds_its_bug(scenario, seed, tmp_path) for seed in range(1, TRIES + 1))
 
 

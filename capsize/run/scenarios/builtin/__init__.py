@@ -6,7 +6,19 @@ from collections.abc import Callable, Mapping
 from functools import partial
 
 from capsize.nemesis.scenario import Scenario
-from capsize.run.scenarios.builtin import crashes, joins, leaders, no_fault, resends, restarts, snapshots, tails
+from capsize.run.scenarios.builtin import (
+    crashes,
+    disks,
+    elections,
+    joins,
+    leaders,
+    majorities,
+    no_fault,
+    resends,
+    restarts,
+    snapshots,
+    tails,
+)
 from capsize.run.scenarios.generated import story
 from capsize.run.scenarios.session import Session
 
@@ -26,6 +38,19 @@ FUNCTIONS: Mapping[str, Callable[[Session], object]] = {
     "lost-tail:figure-8": tails.figure_8,
     "broken-transfer": snapshots.broken_transfer,
     "snapshot-crash": crashes.crash_in_own_snapshot,
+    "large-snapshot": snapshots.large_snapshot,
+    "restart:alone": restarts.start_without_leader,
+    "restart:vote": elections.remembered_vote,
+    "election:longer-log": elections.longer_log,
+    "election:higher-term": elections.higher_term,
+    "election:split": elections.split_vote,
+    "election:rivals": elections.rival_candidates,
+    "old-leader:useless": elections.useless_leader,
+    "old-leader:half": majorities.half_of_the_voters,
+    "second-term:acknowledged": majorities.stale_acknowledgements,
+    "new-leader:lower-commit": majorities.lower_commit,
+    "failing-disk:write": disks.failed_write,
+    "failing-disk:sync": disks.failed_sync,
     "resent-commands": resends.resent_commands,
     "join": joins.join,
 }

@@ -22,6 +22,8 @@ An election must fit into its timeout, and can need a dozen fsyncs: some stores 
 """
 SLOW_START_ELECTIONS = 8
 """A cluster that needs longer after its restart loses its elections to the slow disks."""
+ALONE_S = (5, 5, 12, 35)
+"""How long a node finds no leader. Servers often give up after 10 or 30 s, which not every run can afford."""
 SNAPSHOT_BEGINS = ("before create **", "before truncate **")
 """Patterns for the first file operation of a snapshot.
 
@@ -81,8 +83,29 @@ def restart_from_snapshot(session: Session) -> None:
     added.result()
     taken.result()
     event = "restarted from a snapshot" if watch.took_snapshot() else "restarted after it was asked for a snapshot"
+    session.caught_up(node)  # or the leader sends it a snapshot after the restart, which repairs it
+    watch, base = session.watch(node), session.status(node).base_index
     session.restart(node)
-    session.reached(node, event)
+    session.lead(node)
+    if (is_replaced := watch.took_snapshot()) is None:
+        session.lacks("base_index")
+    objects.query(node)
+    session.require(not is_replaced, f"{node.name} had another snapshot before it was asked")
+    session.reached(node, f"{event}{f' at {base}' if base else ''}, and led with it", is_late=True, base_index=base)
+    session.examine(node, objects)
+
+
+def start_without_leader(session: Session) -> None:
+    """A node starts while it is cut off, and finds no leader for a while. The others go on without it."""
+    objects, node = session.objects(3).fill(), session.follower()
+    alone_s = session.rng.choice(ALONE_S)
+    with session.cut(node):
+        session.restart(node)
+        objects.change(times=session.rng.randint(10, 20))
+        session.sleep(alone_s)
+        session.until(objects[:1].change)  # if they refuse, the liveness check needs time to confirm that
+        session.reached(node, f"started, and found no leader for {alone_s} s")
+    session.caught_up(node)
     session.examine(node, objects)
 
 

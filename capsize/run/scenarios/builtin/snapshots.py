@@ -1,4 +1,4 @@
-"""The scenario in which a snapshot does not arrive at the first try."""
+"""Scenarios in which a snapshot is hard to deliver."""
 
 from __future__ import annotations
 
@@ -12,6 +12,23 @@ OPEN_FOR = (0, 0.4, 0.8, 1.2, 1.6, 2, 3)
 
 The times vary so that one of the breaks happens while the snapshot is in transit.
 """
+LARGE_VALUES = (105, 125)
+"""Each has 50 KB, so the snapshot exceeds the 4 MB that gRPC and others allow for a message."""
+
+
+def large_snapshot(session: Session) -> None:
+    """A follower needs a snapshot of more than 5 MB."""
+    node = session.follower()
+    with session.cut(node):
+        objects = session.objects(session.rng.randint(*LARGE_VALUES), large=True)
+        session.require(objects.add() >= len(objects), "not every large value was written")
+        session.leave_behind(node)
+        watch = session.watch(node)
+    session.reached(node, f"needed a snapshot with {len(objects)} values of 50 KB")
+    session.caught_up(node)
+    if session.received_snapshot(watch):
+        session.reached(node, f"installed a snapshot with {len(objects)} values of 50 KB", is_late=True)
+    session.examine(node, objects[::16])
 
 
 def broken_transfer(session: Session) -> None:

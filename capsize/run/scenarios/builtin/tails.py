@@ -14,32 +14,41 @@ ROUND_S = 0.12
 
 
 def lost_tail(session: Session) -> None:
-    """A few entries replace a longer tail of a node's log, and then the node restarts."""
+    """A few entries replace a longer tail of a node's log. The node restarts, and its vote must protect them.
+
+    Nothing else is sent before that election: where queries go through the log, they would overwrite the whole tail.
+    """
     objects = session.objects().fill()
     node = session.subject_leader()
-    unfinished, overwriting = objects[:8], objects[7:10]
     with session.cut(node):
         watch = session.watch(node)
-        unfinished.submit(node)
+        for _ in range(max(1, 8 // len(objects))):
+            objects[: session.rng.randint(8, 12)].submit(node)
         session.sleep(APPEND_S)
         new = session.leader(without=node)
-        overwriting.add(new)
-        appended = watch.appended()
-    session.require(appended is not False, f"{node.name} appended nothing while it was cut off")
+        session.require(watch.appended() is not False, f"{node.name} appended nothing while it was cut off")
+        tail_end = session.status(node).last_index
     session.caught_up(node)
-    took_snapshot = watch.took_snapshot()
-    session.require(
-        not took_snapshot, f"a snapshot replaced the log of {node.name}; let it take fewer", snapshots="fewer"
-    )
-    if appended is None:
-        session.lacks("last_index")
-    if took_snapshot is None:
-        session.lacks("base_index")
-    objects.query(new)
-    session.restart(node, wait=True)
-    tail = ", and its last entries were overwritten" if appended else " while its clients sent commands"
-    session.reached(node, f"was cut off as the leader{tail}; then it restarted")
-    session.until(session.beside(lambda: objects.query(node)).done, 5 * APPEND_S)  # a damaged log may win no election
+    behind, away = session.sides(node)
+    with session.cut(behind, away):
+        with session.hold(node, "before sync **", 2 * APPEND_S, required=False):  # its old entries there were synced
+            session.objects(1).add(new)
+        session.require(objects[-1:].add(new), f"no command succeeded with the vote of {node.name}")
+        with session.cut(node, away):
+            if (took_snapshot := watch.took_snapshot()) is None:
+                session.lacks("base_index")
+            reason = f"a snapshot replaced the log of {node.name}; let it take fewer"
+            session.require(not took_snapshot, reason, snapshots="fewer")
+            event = "was cut off as the leader while its clients sent commands"
+            if (end := session.status(new).last_index) is None or tail_end is None:
+                session.lacks("last_index")
+            else:
+                session.require(end < tail_end, f"the log of {new.name} had outgrown the tail of {node.name}")
+                event = f"had a log up to {tail_end}, and its last entries were overwritten by one up to {end}"
+            session.restart(node, wait=True)
+            saw = {node.name: {"last_index": tail_end}, new.name: {"last_index": end}}
+            session.reached(node, f"{event}; then it restarted, and voted", saw=saw)
+            objects.query(session.elected(node, without=away))
     session.lead(node)
     objects.query(node)
     session.examine(new, objects)  # an unanswered command may take effect late, but then on every node
@@ -64,19 +73,39 @@ def figure_8(session: Session) -> None:
                 objects[1:].submit(first)  # (a) the first leader has entries that no majority has
                 second = session.elected(heir, without=away, is_delayed=True)
                 cut_off = cuts.enter_context(session.cut(second))  # (b) the second one has another entry there
-                if (contested := session.status(second).last_index) is None:
+                status = session.status(second)
+                if (contested := status.last_index) is None:
                     session.lacks("last_index")
                 if session.can("kill"):
                     session.restart(voters)  # they voted in a term that no entry in their logs has
-        third = session.elected(first, without=[second, *away[1:]], is_delayed=True)
+        third, term = _elected_again(session, first, status.term, [second, *away[1:]])
         session.require(third is first, f"{third.name} was elected in place of {first.name}")
         _await_entry(session, voters, contested)  # (c) the first leader spreads its old entries
         with session.cut(first):
-            session.reached(first, f"led again, after {second.name} had been elected and cut off at once")
+            event = f"led again, after {second.name} had been elected and cut off at once"
+            terms = f" (terms {status.term} and {term})" if term else ""
+            session.reached(first, event + terms, saw={first.name: {"term": term}, second.name: {"term": status.term}})
             session.beside(lambda: objects.query(first))
             session.nemesis.heal(cut_off)  # (d) the second one may overwrite them
-            objects.query(session.elected(second, without=away, is_delayed=True))
+            objects.query(_elected_again(session, second, term, away)[0])
     session.examine(first, objects)
+
+
+def _elected_again(session: Session, node: Node, term: int | None, without: list[Node]) -> tuple[Node, int | None]:
+    """Return the leader of a later term, and that term. Until `node` hears of `term`, it may still claim to lead."""
+
+    def has_noticed() -> bool:
+        status = session.status(node)
+        return status.role != "leader" or (term is not None and (status.term or 0) > term)
+
+    session.require(session.until(has_noticed), f"{node.name} did not notice that it had been replaced")
+    winner = session.elected(node, without=without, is_delayed=True)
+    status = session.status(winner)
+    if term is None or status.term is None or status.term_lags:
+        session.lacks("term")
+        return winner, None
+    session.require(status.term > term, f"no node was elected after term {term}")
+    return winner, status.term
 
 
 def _await_entry(session: Session, nodes: list[Node], index: int | None) -> None:

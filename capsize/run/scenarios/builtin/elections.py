@@ -1,0 +1,301 @@
+"""Scenarios in which an election depends on one rule of voting.
+
+Most only arrange the election, and wait for its winner. If there is none, the liveness check judges the stall.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Generator
+
+from capsize.cluster.node import Node
+from capsize.errors import Refused
+from capsize.run.scenarios.session import Session
+
+APPEND_S = 0.1
+"""Enough for a leader to append what its clients have sent."""
+STANDING = ("candidate", "pre-candidate")
+ROUNDS = 4
+"""How often a scenario tries to make two timeouts coincide."""
+HELD_S, HELD_SYNCS = 10.0, 100
+"""Enough to keep a node from syncing anything during an election."""
+
+
+def _term(session: Session, node: Node) -> int | None:
+    status = session.status(node)
+    if status.term is None or status.term_lags:
+        session.lacks("term")
+        return None
+    return status.term
+
+
+def _last_index(session: Session, node: Node) -> int | None:
+    if (index := session.status(node).last_index) is None:
+        session.lacks("last_index")
+    return index
+
+
+def _minority_with(session: Session, node: Node) -> list[Node]:
+    """Return the largest group that leaves a majority outside, with `node` first."""
+    return [node, *session.others(node)][: (len(session.voters()) - 1) // 2]
+
+
+@contextlib.contextmanager
+def _paused(session: Session, node: Node) -> Generator[None, None, None]:
+    """Let the requests for a node's vote pile up during the block, if it may be paused."""
+    with session.nemesis("pause-process", on=node) if session.can("pause-process") else contextlib.nullcontext():
+        yield
+
+
+def remembered_vote(session: Session) -> None:
+    """A node whose vote has decided an election loses its power, or is killed, and must still know that vote.
+
+    If it can, capsize keeps the node from syncing during the election. A sound node then does not vote until it may.
+    """
+    objects, election_s = session.objects(3).fill(), session.election_s()
+    node = session.follower()
+    behind, away = session.sides(node)
+    crash = "power-loss" if session.can("power-loss") else "kill"
+
+    def has_winner() -> bool:
+        return any(session.status(each).role == "leader" for each in (node, *behind))
+
+    with session.cut(node, away), contextlib.ExitStack() as cuts, contextlib.ExitStack() as held:
+        objects[:1].change(away[0])  # so `node` cannot win, and votes for another
+        if crash == "power-loss":
+            held.enter_context(session.hold(node, "before sync **", HELD_S, times=HELD_SYNCS, required=False))
+        cuts.enter_context(session.cut(behind, away))
+        earlier = [_term(session, each) for each in away]
+        if not session.until(has_winner, 4 * election_s):
+            held.close()
+        winner = session.leader(without=away)
+        status = session.status(winner)
+        session.require(status.role == "leader", f"{winner.name} did not stay the leader")
+        term, vote = None if None in earlier else status.term, _vote_in(session, node, status.term)
+        is_needed = term is None or all((each or 0) < term for each in earlier)
+        session.require(is_needed, f"{winner.name} may have won without the vote of {node.name}")
+        is_for_another = any(status.vote == each.name for each in session.others(winner))
+        session.expect(
+            term is None or not is_for_another or _vote_in(session, winner, term) != status.vote,
+            f"{winner.name} leads term {term}, but its own vote in that term is for {status.vote}",
+        )
+        with session.cut(node):  # a leader would tell it the term
+            down = session.nemesis.strike(crash, on=node)
+            held.close()
+            session.nemesis.heal(down)
+            event = f"had voted for {winner.name}{f' in term {term}' if term else ''}, and restarted alone"
+            session.reached(node, event, saw={winner.name: {"term": term}})
+            if term is not None:
+                _expect_vote(session, node, term, vote)
+    session.examine(node, objects)
+
+
+def _vote_in(session: Session, node: Node, term: int | None) -> str | None:
+    status = session.status(node)
+    if status.vote is None:
+        session.lacks("vote")
+    return status.vote if status.term == term else None
+
+
+def _expect_vote(session: Session, node: Node, term: int, vote: str | None) -> None:
+    """Judge what a restarted node reports last before it stands, and when it does: until then it may be loading."""
+    session.require(session.until(lambda: session.status(node).role), f"{node.name} did not start")
+    answers = [session.status(node)]
+
+    def stands() -> bool:
+        if (status := session.status(node)).role is not None:
+            answers.append(status)
+        return answers[-1].role in STANDING
+
+    has_stood = session.until(stands, 4 * session.election_s())
+    if (last := answers[-1]).term is not None and (has_stood or last.term > 0):
+        session.expect(
+            last.term >= term, f"{node.name} voted in term {term}, but is in term {last.term} after a restart"
+        )
+    votes = [each.vote for each in answers if each.term == term][-2:]
+    session.expect(
+        vote is None or len(votes) < 2 or vote in votes,
+        f"{node.name} voted for {vote} in term {term}, but has forgotten that after a restart",
+    )
+
+
+def longer_log(session: Session) -> None:
+    """A long log of an old term stands against a short log of a later term, which has a committed entry more."""
+    objects, election_s = session.objects().fill(), session.election_s()
+    old = session.subject_leader()
+    stale, old_term = _minority_with(session, old), _term(session, old)
+    with contextlib.ExitStack() as cuts:
+        with contextlib.ExitStack() as isolation:
+            isolation.enter_context(session.cut(stale))
+            for _ in range(max(1, 8 // len(objects))):
+                objects[: session.rng.randint(8, 12)].submit(old)
+            new = session.leader(without=stale)
+            session.require(objects[-1:].add(new), f"no command succeeded under {new.name}")
+            long, short, term = _last_index(session, old), _last_index(session, new), _term(session, new)
+            session.require(not long or not short or long > short, f"the log of {old.name} was not the longer one")
+            away = session.others(new, stale)[: len(stale)]
+            cuts.enter_context(session.cut(away))
+            session.restart(new, wait=True)
+            with _paused(session, new):  # so `old` asks first
+                isolation.close()
+                session.sleep(2 * election_s)
+        saw = {old.name: {"term": old_term, "last_index": long}, new.name: {"term": term, "last_index": short}}
+        sizes = f" ({long} entries against {short})" if long and short else ""
+        session.reached(old, f"had the longer log{sizes}, and {new.name} the later term", saw=saw)
+        objects.query(_successor(session, old, term, away))
+    session.examine(old, objects)
+
+
+def _successor(session: Session, old: Node, term: int | None, without: list[Node]) -> Node:
+    """Return the leader of a term after `term`. Until `old` hears of that term, it may still claim to lead."""
+
+    def has_noticed() -> bool:
+        status = session.status(old)
+        return status.role != "leader" or (term is not None and (status.term or 0) > term)
+
+    session.until(has_noticed)
+    winner = session.leader(without=without)
+    later = _term(session, winner)
+    session.require(term is None or later is None or later > term, f"no node was elected after term {term}")
+    return winner
+
+
+def higher_term(session: Session) -> None:
+    """The only node that can win needs the vote of a node that is in a later term, without an entry of that term."""
+    objects, election_s = session.objects(4).fill(), session.election_s()
+    old = session.subject_leader()
+    stale, old_term = _minority_with(session, old), _term(session, old)
+    rest = session.others(stale)
+
+    def find_candidate() -> Node | None:
+        statuses = {each: session.status(each) for each in rest}
+        if old_term is None:
+            return next((each for each, status in statuses.items() if status.role == "candidate"), None)
+        return next((each for each, status in statuses.items() if (status.term or 0) > old_term), None)
+
+    with contextlib.ExitStack() as cuts:
+        with session.delay(rest, 400 * election_s / session.tries), session.cut(stale):
+            objects.submit(old)
+            high = session.until(find_candidate)
+            session.require(high, "no node stood for an election")
+            assert high is not None
+            away = session.others(high, stale)[: len(stale)]
+            cuts.enter_context(session.cut(away))
+            term = _term(session, high)
+            session.require(session.status(high).role != "leader", f"{high.name} won before it was cut off")
+            long, short = _last_index(session, old), _last_index(session, high)
+            session.require(not long or not short or long > short, f"the log of {old.name} was not the longer one")
+        saw = {old.name: {"term": old_term, "last_index": long}, high.name: {"term": term, "last_index": short}}
+        terms = f" ({term} against {old_term})" if term and old_term else ""
+        session.reached(old, f"had the longer log, and needed {high.name}, which had the higher term{terms}", saw=saw)
+        objects.query(_successor(session, old, term, away))
+    objects.examine()
+
+
+def _shared_term(session: Session, nodes: list[Node], after: int | None) -> bool:
+    """Return whether all these nodes are candidates in one term, which is later than `after`."""
+    statuses = [session.status(each) for each in nodes]
+    terms = {status.term for status in statuses}
+    is_later = after is None or all((term or 0) > after for term in terms)
+    return len(terms) == 1 and is_later and all(status.role == "candidate" for status in statuses)
+
+
+def split_vote(session: Session) -> None:
+    """The leader dies while messages are slow, so that two nodes stand in one term and neither wins."""
+    objects, election_s = session.objects(3).fill(), session.election_s()
+    for _ in range(ROUNDS):
+        old = session.subject_leader()
+        away, old_term = _minority_with(session, old), _term(session, old)
+        rest = session.others(away)
+
+        def has_ended(rest: list[Node] = rest, old_term: int | None = old_term) -> list[Node]:
+            statuses = {each: session.status(each) for each in rest}
+            standing = [each for each, status in statuses.items() if status.role == "candidate"][:2]
+            if len(standing) == 2 and _shared_term(session, standing, old_term):
+                return standing
+            return [each for each, status in statuses.items() if status.role == "leader"][:1]
+
+        with contextlib.ExitStack() as down:
+            with session.delay(rest, 1000 * election_s * session.rng.uniform(0.4, 0.6)):
+                down.enter_context(session.nemesis("kill", on=away))
+                rivals = session.until(has_ended) or []
+            if len(rivals) == 2:  # the majority is bare, so each needs the vote of the other
+                term = _term(session, rivals[0])
+                event = f"stood against {rivals[1].name}{f' in term {term}' if term else ''}, so the vote was split"
+                session.reached(rivals[0], event, saw={each.name: {"term": term} for each in rivals})
+                objects.examine(session.leader(without=away))
+                return
+    session.require(False, f"no vote was split in {ROUNDS} elections")
+
+
+def rival_candidates(session: Session) -> None:
+    """Two candidates of one term cannot reach each other, and both need the vote of the same node."""
+    if len(session.voters()) % 2 == 0:
+        raise Refused("with an even number of voters, no single node decides between two candidates")
+    objects, election_s = session.objects(4).fill(), session.election_s()
+    for _ in range(ROUNDS):
+        old = session.subject_leader()
+        voter, left = session.others(old)[-1], _minority_with(session, old)
+        sides = left, session.others(voter, left)
+        old_term = _term(session, old)
+        with contextlib.ExitStack() as apart:
+            with contextlib.ExitStack() as paused:
+                with session.cut(voter):
+                    objects[:1].change(old)  # so `voter` cannot win
+                    paused.enter_context(session.nemesis("pause-process", on=voter))
+                    session.caught_up(session.others(voter))
+                    apart.enter_context(session.cut(*sides))
+                    session.restart(session.others(voter), wait=True)
+                apart.enter_context(session.delay(voter, 100 * election_s))  # both ask before either has won
+                session.sleep(2 * election_s)
+            term = session.until(lambda sides=sides: _contested_term(session, sides), 2 * election_s)
+            if term is None or (term is not True and old_term is not None and term <= old_term):
+                continue
+            leaders = [each for each in session.others(voter) if session.status(each).role == "leader"]
+            event = f"was asked by two candidates{'' if term is True else f' of term {term}'}"
+            session.reached(voter, event, saw={voter.name: {"term": None if term is True else term}})
+            writes = [session.beside(lambda each=each: objects.add(each)) for each in leaders]
+            session.until(lambda writes=writes: all(each.done() for each in writes), election_s)
+        session.caught_up()
+        objects.examine()
+        return
+    session.require(False, f"no two nodes stood in the same term in {ROUNDS} elections")
+
+
+def _contested_term(session: Session, sides: tuple[list[Node], list[Node]]) -> int | None:
+    """Return the term that a node leads while one of the other side stands in it, or leads it; True without terms."""
+    left, right = ([session.status(each) for each in side] for side in sides)
+    for one in left:
+        for other in right:
+            if one.term == other.term and {one.role, other.role} in ({"leader"}, {"leader", "candidate"}):
+                return one.term or True
+    return None
+
+
+@contextlib.contextmanager
+def _blocking(session: Session, leader: Node) -> Generator[None, None, None]:
+    """Leave a bare majority of other nodes, of which only one hears the leader."""
+    others, majority = session.others(leader), len(session.voters()) // 2 + 1
+    spare = others[majority:]
+    with session.cut(spare) if spare else contextlib.nullcontext(), session.cut(leader, others[1:majority]):
+        yield
+
+
+def useless_leader(session: Session) -> None:
+    """A leader reaches no majority, but a follower that every majority needs; then a leader cannot write."""
+    hears, writes = session.system.survives_partial_partitions, session.system.survives_stalled_disks
+    writes = writes and session.can("pause-disk")
+    if not hears and not writes:
+        raise Refused("the adapter promises neither survives_partial_partitions nor survives_stalled_disks")
+    objects = session.objects(6).fill()
+    for fault in [name for name, is_promised in (("partition", hears), ("pause-disk", writes)) if is_promised]:
+        old = session.subject_leader()
+        term = _term(session, old)
+        with _blocking(session, old) if fault == "partition" else session.nemesis(fault, on=old):
+            for node, each in zip(session.serving_nodes, session.objects(len(session.serving_nodes)), strict=False):
+                each.submit(node)
+            trouble = "reached only one follower" if fault == "partition" else "could not write"
+            session.reached(old, f"{trouble} as the leader{f' of term {term}' if term else ''}")
+            objects.change(session.leader(without=old))
+    session.caught_up()
+    objects.examine()

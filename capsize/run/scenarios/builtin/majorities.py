@@ -1,0 +1,118 @@
+"""Scenarios about what a leader counts as a majority, and about the commit index that it passes on."""
+
+from __future__ import annotations
+
+import contextlib
+
+from capsize.cluster.node import Node
+from capsize.run.scenarios.session import Session
+
+REPLICATION_S = 0.15
+"""Enough for entries to reach the other nodes, and too short for an election."""
+NEWS_ELECTIONS = 0.3
+"""The delay of messages to the future leader, so that it learns late of a commit. The second try halves it."""
+
+
+def _await_entries(session: Session, nodes: list[Node], after: int | None) -> int | None:
+    """Wait until the logs of these nodes have grown beyond `after`, and return where the shortest one ends."""
+    session.sleep(REPLICATION_S)
+    if after is None:
+        session.lacks("last_index")
+        return None
+
+    def shortest() -> int:
+        return min(session.status(each).last_index or 0 for each in nodes)
+
+    session.require(session.until(lambda: shortest() > after, 2 * REPLICATION_S), "the leader sent no entries")
+    return shortest()
+
+
+def half_of_the_voters(session: Session) -> None:
+    """A leader keeps exactly half of the voters, or one less than a majority of an odd number."""
+    objects, election_s = session.objects(6).fill(), session.election_s()
+    old = session.subject_leader()
+    half = [old, *session.rng.sample(session.others(old), len(session.voters()) // 2 - 1)]
+    rest, before = session.others(half), session.status(old).last_index
+    with session.cut(half):
+        objects[:4].submit(old)
+        end = _await_entries(session, half, before)
+        event = f"reached {len(half)} of {len(session.voters())} voters{f' with entry {end}' if end else ''}"
+        session.reached(old, event, saw={each.name: {"last_index": end} for each in half[1:]})
+        new = session.until(lambda: [each for each in rest if session.status(each).role == "leader"], 3 * election_s)
+        if new:
+            objects[2:].change(new[0])
+            objects.query(new[0])
+    session.caught_up()
+    objects.examine()
+
+
+def stale_acknowledgements(session: Session) -> None:
+    """A node leads again after the entries that a follower had acknowledged to it were overwritten by fewer.
+
+    Its next entries then have indexes that this follower has once acknowledged, but they reach no majority.
+    """
+    objects = session.objects(4).fill()
+    leader = session.subject_leader()
+    others = session.rng.sample(session.others(leader), len(session.voters()) - 1)
+    size = (len(session.voters()) - 1) // 2 - 1
+    earlier, later = [leader, *others[:size]], [leader, *others[size : 2 * size]]
+    before = session.status(leader).last_index
+    with session.cut(earlier):
+        session.objects(session.rng.randint(16, 24)).submit(leader)
+        acknowledged = _await_entries(session, earlier, before)
+        session.leader(without=earlier)
+    session.caught_up()
+    session.lead(leader)
+    session.caught_up()
+    before = session.status(leader).last_index
+    with session.cut(later):
+        objects.submit(leader)
+        end = _await_entries(session, later, before)
+        session.require(not end or not acknowledged or end <= acknowledged, "the log had outgrown its old end")
+        indexes = f" up to {acknowledged}; its new ones end at {end}" if end and acknowledged else ""
+        event = f"led again, after {earlier[1].name} had acknowledged entries that were then overwritten{indexes}"
+        session.reached(leader, event, saw={leader.name: {"last_index": end}})
+        objects.query(session.leader(without=later))
+    objects.examine()
+
+
+def lower_commit(session: Session) -> None:
+    """A node gets its first message from a new leader that knows of fewer commits than the node itself."""
+    election_s = session.election_s()
+    objects, node = session.objects(4).fill(), session.follower()
+    session.caught_up()
+    behind, away = session.sides(node)
+    old = away[0]
+    delay_ms = 1000 * NEWS_ELECTIONS * election_s / session.tries
+    with session.delay(node, delay_ms), session.cut(behind, away), contextlib.ExitStack() as cuts:
+        session.require(objects.add(old), f"no command succeeded with the vote of {node.name}")
+        with session.cut(node, away):
+            new = session.elected(node, without=away, is_delayed=True)
+            session.require(new is node, f"{new.name} was elected in place of {node.name}")
+            cuts.enter_context(session.cut(node, behind))  # it can commit only with `old` now
+            known, lower = session.status(old).commit_index, session.status(node).commit_index
+        if known is None or lower is None:
+            session.lacks("commit_index")
+            session.reached(old, f"followed {node.name}, which was elected right after a commit")
+            session.sleep(election_s)
+        else:
+            session.require(lower < known, f"{node.name} already knew of the last commit")
+            saw = {old.name: {"commit_index": known}, node.name: {"commit_index": lower}}
+            session.reached(old, f"had the commit index {known}, and its new leader {node.name} {lower}", saw=saw)
+            _expect_commit(session, old, known, node)
+    objects.examine()
+
+
+def _expect_commit(session: Session, node: Node, known: int, leader: Node) -> None:
+    """Watch the node until the leader has committed more. One lower answer may be an accident of `status`."""
+    lower: list[int] = []
+
+    def is_over() -> bool:
+        if 0 < (index := session.status(node).commit_index or 0) < known:
+            lower.append(index)
+        return index > known or len(lower) > 1
+
+    session.until(is_over, 3 * session.election_s())
+    session.expect(len(lower) < 2, f"the commit index of {node.name} fell from {known} to {min(lower, default=0)}")
+    has_followed = (session.status(leader).commit_index or 0) >= known
+    session.require(has_followed, f"{leader.name} stepped down before it had reached {node.name}")
