@@ -8,7 +8,7 @@ import posixpath
 import re
 import shutil
 import subprocess
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import cache
 from pathlib import Path
 from typing import Any
@@ -20,6 +20,7 @@ from capsize.errors import AdapterError
 
 USUAL_FILES = ("compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml")
 """Compose finds these without -f, and adds their override file."""
+PROFILES = "COMPOSE_PROFILES"
 ANSWERS_WITHIN_S = 60
 UNSET_VARIABLES = "x-unset-variables"
 """The key under which a project lists the variables that Compose has replaced by empty text."""
@@ -80,6 +81,12 @@ def read_project(files: Sequence[Path], variables: Mapping[str, str]) -> dict[st
         return {**json.loads(done.stdout), UNSET_VARIABLES: sorted(set(NOT_SET.findall(done.stderr)))}
 
     return dict(once_for_command(["compose", flags, variables], ask))
+
+
+def with_profiles(variables: Mapping[str, str], profiles: Iterable[str]) -> dict[str, str]:
+    """Return the variables that select these profiles, too; "*" selects all."""
+    selected = variables.get(PROFILES, os.environ.get(PROFILES, "")).split(",")
+    return {**variables, PROFILES: ",".join(filter(None, dict.fromkeys([*selected, *profiles])))}
 
 
 def containers_of(project: Mapping[str, Any]) -> list[Facts]:

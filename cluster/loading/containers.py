@@ -212,7 +212,7 @@ def _named(name: str, project: Sequence[Facts]) -> Facts:
     facts = find_named(name, project)
     if facts is None:
         names = ", ".join(short_name(each, project) for each in project) or "none"
-        raise AdapterError(f"the compose file has no container {name}; it has {names}. COMPOSE_PROFILES can add more")
+        raise AdapterError(f"the compose file has no container {name}; it has {names}")
     return facts
 
 

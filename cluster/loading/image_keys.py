@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from itertools import chain
 from pathlib import Path
 from typing import Any
 
-from capsize.cluster.containers.compose import containers_of, read_project
-from capsize.cluster.containers.facts import find_named, is_job, short_name
+from capsize.cluster.containers.compose import containers_of, read_project, with_profiles
+from capsize.cluster.containers.facts import find_named, is_job, service_of, short_name
 from capsize.cluster.loading.declarative import options_of
 from capsize.cluster.loading.node_tables import container_names, has_image, node_tables
 from capsize.cluster.loading.placeholders import PLACEHOLDER, fill
@@ -60,11 +62,24 @@ def needs_docker(table: Mapping[str, Any]) -> bool:
 
 
 def project_of(table: Mapping[str, Any], folder: Path, chosen: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the Compose project of a description. Its options are variables for the compose file."""
+    """Return the Compose project of a description. Its options are variables for the compose file.
+
+    A service that the description names selects its profile, as it does on Compose's command line.
+    """
     variables = {name: str(chosen.get(name, values[0])) for name, values in options_of(table).items()}
     values = {f"option.{name}": value for name, value in variables.items()}
     names = [table["compose"]] if isinstance(table["compose"], str) else table["compose"]
-    return read_project([folder / fill(name, values) for name in names], variables)
+    files = [folder / fill(name, values) for name in names]
+    project = read_project(files, variables)
+    containers = containers_of(project)
+    absent = [name for name in (*container_names(table), *table.get("jobs", ())) if not find_named(name, containers)]
+    if not absent:
+        return project
+    everything = read_project(files, with_profiles(variables, ["*"]))
+    services = [service_of(facts) for name in absent if (facts := find_named(name, containers_of(everything)))]
+    own = [everything["services"][name].get("profiles", ()) for name in services]
+    by_use = [profile for profile, _ in Counter(chain(*own)).most_common()]
+    return read_project(files, with_profiles(variables, (min(each, key=by_use.index) for each in own if each)))
 
 
 def default_containers(table: Mapping[str, Any], folder: Path) -> list[str]:

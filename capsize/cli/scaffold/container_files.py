@@ -9,7 +9,7 @@ from typing import Any
 
 from capsize.cli.scaffold.dockerfiles import USUAL_FOLDERS, dockerfile_config
 from capsize.cli.scaffold.project import Project
-from capsize.cluster.containers.compose import UNSET_VARIABLES, USUAL_FILES, containers_of, read_project
+from capsize.cluster.containers.compose import UNSET_VARIABLES, USUAL_FILES, containers_of, read_project, with_profiles
 from capsize.cluster.containers.facts import Facts, service_of, with_image
 from capsize.errors import BackendError
 
@@ -54,11 +54,23 @@ def engine_if_any() -> Any:
         return None
 
 
-def services_of(files: Sequence[Path]) -> list[Facts]:
+def profiles_in(files: Sequence[Path]) -> list[str]:
+    """Return the names of all profiles. Raises AdapterError."""
+    services = read_project(files, with_profiles({}, ["*"])).get("services", {})
+    return list(dict.fromkeys(name for service in services.values() for name in service.get("profiles", ())))
+
+
+def base_of(file: Path) -> Path | None:
+    """Return the compose file with a usual name that this one may extend."""
+    usual = (file.with_name(name) for name in USUAL_FILES)
+    return None if file.name in USUAL_FILES else next(filter(Path.is_file, usual), None)
+
+
+def services_of(files: Sequence[Path], profiles: Sequence[str] = ()) -> list[Facts]:
     """Return the containers that Compose would make, with what is known of their images. Raises AdapterError."""
     from capsize.cluster.containers.images import ServiceImage, image_of_service
 
-    project, engine = read_project(files, {}), engine_if_any()
+    project, engine = read_project(files, with_profiles({}, profiles) if profiles else {}), engine_if_any()
     containers: list[Facts] = []
     for facts in containers_of(project):
         image = image_of_service(project, service_of(facts))

@@ -9,9 +9,10 @@ import re
 import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from functools import partial
 from pathlib import Path
 
-from capsize.cli.scaffold.container_files import engine_if_any, services_of
+from capsize.cli.scaffold.container_files import base_of, engine_if_any, profiles_in, services_of
 from capsize.cli.scaffold.container_ports import (
     FALLBACK_PORT,
     grpc_port,
@@ -30,6 +31,7 @@ from capsize.cli.scaffold.container_roles import (
 from capsize.cluster.containers.compose import USUAL_FILES
 from capsize.cluster.containers.facts import (
     Facts,
+    addresses,
     command_of,
     find_named,
     is_job,
@@ -38,6 +40,7 @@ from capsize.cluster.containers.facts import (
     name_of,
     program_of,
     short_name,
+    uses,
 )
 from capsize.cluster.loading.builtin_client import PORTS
 from capsize.errors import AdapterError
@@ -157,7 +160,7 @@ def find_composed(files: Sequence[Path]) -> tuple[list[MadeContainers], dict[Pat
         made = made_containers(folder.absolute())
         if made is not None and made.names:
             with contextlib.suppress(AdapterError):
-                project = services_of(made.compose_files) if made.compose_files else []
+                project = services_of(made.compose_files, ["*"]) if made.compose_files else []
                 made = replace(made, is_readable=all(find_named(name, project) for name in (*made.names, *made.jobs)))
             own = [path for path in files if path.parent == folder]
             file = next((path for path in own if path.absolute() in made.compose_files), own[0])
@@ -167,13 +170,45 @@ def find_composed(files: Sequence[Path]) -> tuple[list[MadeContainers], dict[Pat
         if file in found:
             continue
         try:
-            project = services_of([file])
+            merged = _with_base(file)
+            found[file] = replace(_cluster_in(merged), compose_files=merged, is_readable=True, source=file)
         except AdapterError as error:
             errors[file] = error
-        else:
-            cluster = _cluster_among([{**each, "Name": short_name(each, project)} for each in project])
-            found[file] = replace(cluster, compose_files=(file,), is_readable=True, source=file)
     return [cluster for cluster in found.values() if cluster.names], errors
+
+
+def _with_base(file: Path) -> tuple[Path, ...]:
+    """Return the files to merge. A file extends another if it is incomplete alone, or names that one's services."""
+    if (base := base_of(file)) is None:
+        return (file,)
+    own: list[Facts] | None = None
+    with contextlib.suppress(AdapterError):
+        own = services_of([file])
+    with contextlib.suppress(AdapterError):
+        names = set(map(name_of, own or ()))
+        added = [each for each in services_of([base, file]) if name_of(each) not in names]
+        if own is None or addresses(own, added):
+            return base, file
+    return (file,)
+
+
+def _cluster_in(files: Sequence[Path]) -> MadeContainers:
+    """Return the cluster among the selected services, or else the best one of a profile. Raises AdapterError."""
+
+    def cluster_with(*profiles: str) -> MadeContainers:
+        project = services_of(files, profiles)
+        return _cluster_among([{**each, "Name": short_name(each, project)} for each in project])
+
+    def rank(cluster: MadeContainers) -> tuple[bool, bool]:
+        is_cluster = cluster.is_replicated and cluster.has_replicas
+        return is_cluster, is_cluster and (cluster.is_built or bool(cluster.known))
+
+    clusters = [cluster_with()]
+    with contextlib.suppress(AdapterError):
+        for profile in () if all(rank(clusters[0])) else profiles_in(files):
+            with contextlib.suppress(AdapterError):  # it may need another profile
+                clusters.append(cluster_with(profile))
+    return max(clusters, key=rank)
 
 
 def made_containers(composed: Path | None) -> MadeContainers | None:
@@ -192,7 +227,7 @@ def made_containers(composed: Path | None) -> MadeContainers | None:
     made = [each for each in made if label(each, "oneoff") != "True"]
     if not composed:
         by_image = [[other for other in made if image_of(other) == image_of(each)] for each in made]
-        made = max((them for them in by_image if len(them) >= LEAST), key=_rank, default=[])
+        made = max((them for them in by_image if len(them) >= LEAST), key=partial(_rank, sets=()), default=[])
     return _cluster_among(made)
 
 
@@ -202,7 +237,7 @@ def _cluster_among(project: Sequence[Facts]) -> MadeContainers:
     sets = replica_sets(servers)
     if not sets:
         return NO_CONTAINERS
-    chosen = max(sets, key=_rank)
+    chosen = max(sets, key=partial(_rank, sets=sets))
     if not _known(chosen):
         chosen = with_partners(chosen, sets)
     chosen = without_outsiders(chosen, [each for each in project if each not in servers])
@@ -217,9 +252,16 @@ def _cluster_among(project: Sequence[Facts]) -> MadeContainers:
     return replace(cluster, alike=alike, jobs=tuple(map(name_of, jobs)), note="\n".join(notes))
 
 
-def _rank(containers: Sequence[Facts]) -> tuple[bool, bool, int]:
-    """Prefer replicated servers, then a known system, then more containers."""
-    return len(containers) > 1, bool(_known(containers)), len(containers)
+def _rank(containers: Sequence[Facts], sets: Sequence[Sequence[Facts]]) -> tuple[bool, bool, bool, int]:
+    """Prefer replicated servers, then a known system, then the project's own server, then more containers.
+
+    What the project builds is only an application if it uses other replicas, and its own do not name each other.
+    """
+    is_built = containers[0].get("IsBuilt") or image_of(containers[0]).startswith("built:")
+    has_peers = any(addresses([each], [other for other in containers if other is not each]) for each in containers)
+    uses_others = any(uses(containers, others) for others in sets if others is not containers and len(others) > 1)
+    is_own = bool(is_built) and (has_peers or not uses_others)
+    return len(containers) > 1, bool(_known(containers)), is_own, len(containers)
 
 
 def _described(containers: Sequence[Facts]) -> MadeContainers:

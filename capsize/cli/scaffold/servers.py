@@ -42,8 +42,9 @@ def find_servers(project: Project, running: Running | None) -> dict[str, Server]
         servers += usual[:1] or [each for each in composed if each.source and is_usual(each.source)][:1]
     if not servers and not running and not composed and (made := made_containers(None)) and made.names:
         servers.append(made)
+    merged = {file for each in servers if isinstance(each, MadeContainers) for file in each.compose_files}
     for each in composed:
-        if each.source and each not in servers and (is_usual(each.source) or not servers):
+        if each.source and each not in servers and each.source not in merged and (is_usual(each.source) or not servers):
             project.notes.append(f"{each.source} is not used: it has no replicated service")
     return _by_name(list({id(server): server for server in servers}.values()))
 

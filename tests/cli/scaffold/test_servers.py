@@ -8,6 +8,7 @@ import pytest
 from projects import described, write
 
 from capsize.cli import invoke
+from capsize.cluster.loading.image_keys import project_of
 from capsize.cluster.loading.toml_file import load
 
 pytestmark = pytest.mark.usefixtures("in_project")
@@ -173,3 +174,46 @@ def test_a_port_for_tools_is_not_that_for_clients(side, environment):
 def test_a_variable_that_is_not_set_is_named(settings, capsys):
     described({"compose.yaml": compose(**settings), ".env.example": "SHOP_USER=a"})
     assert "SHOP_USER" in capsys.readouterr().out
+
+
+BUILT = {"Dockerfile": 'FROM scratch\nENTRYPOINT ["/kv"]'}
+NODES = ["kv1", "kv2", "kv3"]
+
+
+@COMPOSE
+@pytest.mark.parametrize("flags", [(), ("--server", "compose.yaml")])
+def test_a_cluster_in_a_profile_is_found_and_its_description_selects_it(flags, monkeypatch):
+    monkeypatch.delenv("COMPOSE_PROFILES", raising=False)
+    others = {"solo": {"image": "shop:1"}, "debug": {"image": "busybox", "profiles": ["tools"]}}
+    description = described({**BUILT, "compose.yaml": compose(others, profiles=["raft"])}, *flags)
+    assert description["containers"] == NODES
+    assert set(project_of(description, Path("capsize-tests"), {})["services"]) == {*NODES, "solo"}
+
+
+@COMPOSE
+@pytest.mark.parametrize("first", [{"kv1": {"command": [MEMBERS]}}, {}], ids=["incomplete", "names the base"])
+def test_a_file_that_extends_another_is_merged_with_it(first, capsys):
+    nodes = json.loads(compose().removeprefix("services: "))
+    base, overlay = {"kv1": nodes.pop("kv1")}, nodes | first
+    files = {"compose.yaml": json.dumps({"services": base}), "compose.raft.yaml": json.dumps({"services": overlay})}
+    description = described(files)
+    assert (description["compose"], description["containers"]) == (["../compose.yaml", "../compose.raft.yaml"], NODES)
+    assert "is not used" not in capsys.readouterr().out
+
+
+@COMPOSE
+def test_a_complete_file_is_read_alone():
+    files = {"compose.yaml": "services: {solo: {image: 'shop:1'}}", "compose.raft.yaml": compose()}
+    assert described(files)["compose"] == "../compose.raft.yaml"
+
+
+@COMPOSE
+def test_the_projects_own_nodes_come_before_more_containers_of_a_stock_image():
+    stores = {f"store{number}": {"image": "postgres:17"} for number in range(4)}
+    assert described({**BUILT, "compose.yaml": compose(stores, build=".")})["containers"] == NODES
+
+
+@COMPOSE
+def test_an_application_that_the_project_builds_is_not_its_cluster():
+    apps = {f"app{number}": {"build": ".", "command": ["--store=kv1:7000"]} for number in range(2)}
+    assert described({**BUILT, "compose.yaml": compose(apps)})["containers"] == NODES
