@@ -22,6 +22,9 @@ from capsize.errors import UsageError
 from capsize.history import store
 from capsize.report.stored_run import StoredRun
 
+STANDS_IN = "stands-in-for.txt"
+"""In the run of a replay from which a search began: the finding's `origin`. The next search continues there."""
+
 
 def failure_in(folder: Path, wanted: str | None) -> tuple[Path, Finding]:
     """Return the failed run and its finding before shrinking. `folder` is a run, or the finding of a hunt."""
@@ -39,13 +42,16 @@ def failure_in(folder: Path, wanted: str | None) -> tuple[Path, Finding]:
 
 
 def stored_failure(finding: Finding, root: Path) -> tuple[Path, Finding] | None:
-    """Return the real run that first showed a finding, if the store at `root` still has it, and that run's finding."""
-    runs = (file.parent for file in root.glob(f"*/*/{store.VERDICT}") if file.parent.name == finding.origin)
-    if finding.exact or finding.rate_is_outdated or (folder := next(runs, None)) is None:
+    """Return the real run from which a finding was shrunk, and that run's finding; None if the store lacks it."""
+    runs = [file.parent for file in root.glob(f"{RUNS}/*/{STANDS_IN}") if file.read_text("utf-8") == finding.origin]
+    if not finding.rate_is_outdated:
+        runs += [file.parent for file in root.glob(f"*/*/{store.VERDICT}") if file.parent.name == finding.origin]
+    if finding.exact or not runs:
         return None
+    folder = runs[0]
     verdict = StoredRun.read(folder).verdict
     name = next((name for name in (finding.anomaly, *finding.symptoms) if related_anomalies(name, verdict)), None)
-    return None if name is None else (folder, finding_of_run(folder, name))
+    return None if name is None else (folder, replace(finding_of_run(folder, name), origin=finding.origin))
 
 
 def fresh_failure(
@@ -59,5 +65,7 @@ def fresh_failure(
     folder, reproducer = root / RUNS / replay.last.run, finding.reproducer
     if isinstance(reproducer, SimulatedReproducer) and replay.runs <= len(reproducer.exact_trials):
         return folder, finding
+    if finding.origin is not None:
+        store.write_text(folder / STANDS_IN, finding.origin)
     name = finding.anomaly if finding.anomaly in replay.last.related else replay.last.related[0]
     return folder, replace(finding_of_run(folder, name), origin=finding.origin)
