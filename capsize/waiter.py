@@ -15,6 +15,8 @@ from collections.abc import Callable, Generator, Iterable, Iterator
 from typing import Self, TypeVar
 
 T = TypeVar("T")
+Pause = float | Callable[[], float]
+"""Seconds, or a function that returns them for each pause."""
 
 POLL_S = 0.05
 IDLE = "idle"
@@ -112,7 +114,7 @@ class Waiter:
         self.until(lambda: False, seconds, reason, every_s=math.inf)
         return not self.is_cancelled
 
-    def until(self, condition: Callable[[], object], timeout_s: float, reason: str, *, every_s: float = POLL_S) -> bool:
+    def until(self, condition: Callable[[], object], timeout_s: float, reason: str, *, every_s: Pause = POLL_S) -> bool:
         """Wait until `condition` returns something true; return False after the timeout, or if cancelled.
 
         The condition is tested at once, after each pause of `every_s`, at each `wake`, and at the timeout.
@@ -122,13 +124,13 @@ class Waiter:
             while not condition():
                 left_s = deadline_s - self.now_s()
                 if left_s > 0 and not self.is_cancelled:
-                    self._block(alarm, min(left_s, every_s))
+                    self._block(alarm, min(left_s, every_s() if callable(every_s) else every_s))
                 if left_s <= 0 or self.is_cancelled:
                     return False
         return True
 
     def result_of(
-        self, condition: Callable[[], T], timeout_s: float, reason: str, *, every_s: float = POLL_S
+        self, condition: Callable[[], T], timeout_s: float, reason: str, *, every_s: Pause = POLL_S
     ) -> T | None:
         """Like `until`, but return the first true result of `condition`; None after the timeout, or if cancelled.
 

@@ -53,6 +53,14 @@ class Client(ABC):
         return
 
 
+class KeepsClients(ABC):
+    """An adapter whose clients stay open between their uses."""
+
+    @abstractmethod
+    def close_idle_clients(self) -> None:
+        """Close the clients that are not in use, because the cluster is being removed."""
+
+
 class GuardedClient(Client):
     """Wraps an adapter's client, so that an answer that is no Reply raises AdapterError with the client's name."""
 

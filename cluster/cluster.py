@@ -20,7 +20,7 @@ from capsize.cluster.agent.no_proxy import no_proxy_for
 from capsize.cluster.agent.process_table import boot_id
 from capsize.cluster.agent.startable import NOEXEC, is_noexec
 from capsize.cluster.backends.backend import Backend
-from capsize.cluster.client import BoundedClient, Client, in_background
+from capsize.cluster.client import BoundedClient, Client, KeepsClients, in_background
 from capsize.cluster.failed_start import LONGER_START, FailedTries, StartState, examine_start
 from capsize.cluster.first_starts import FirstStarts
 from capsize.cluster.groups import KnownGroups, in_group
@@ -92,6 +92,8 @@ class Cluster:
         self.groups = KnownGroups(names)
         self.probe_requests = ProbeRequests(system)
         """A run replaces them by those of its workload, before the start."""
+        self.program_timeout_s = 0.0
+        """The timeout of the client programs that a run needs later. Its first tries start the same programs."""
         self.emptied: set[str] = set()
         """Removed members whose data was deleted, until they are added again."""
         self.is_restoring = False
@@ -382,7 +384,8 @@ class Cluster:
 
     def _try_write(self, node: Node, write: Callable[[Client], object], deadline: float) -> Exception | None:
         timeout_s = max(0.1, min(TRY_S, deadline - time.monotonic()))
-        client = BoundedClient(self.system.client(node, READY_PROCESS), timeout_s)
+        made = self.system.client(node, READY_PROCESS)
+        client = BoundedClient(made, max(timeout_s, self.program_timeout_s) if made.reuses_program else timeout_s)
 
         def attempt() -> None:
             client.open()
@@ -603,6 +606,9 @@ class Cluster:
         """Remove everything that the backend made; return one sentence for each thing that could not be removed."""
         self._set_up.stop()
         self._pool.shutdown(wait=False, cancel_futures=True)
+        for system in (self.system, self.then):
+            if isinstance(system, KeepsClients):
+                system.close_idle_clients()
         return self.backend.destroy()
 
 

@@ -8,6 +8,7 @@ command proves nothing.
 
 from __future__ import annotations
 
+import functools
 import logging
 import random
 from abc import ABC, abstractmethod
@@ -208,7 +209,7 @@ class Fault(ABC):
     @classmethod
     def examples(cls) -> list[Fault]:
         """Return enough random faults to include every variant."""
-        return [cls.draw(random.Random(seed), nth) for seed in range(16) for nth in range(3)]
+        return list(_examples(cls))
 
     @classmethod
     def needs_status(cls) -> bool:
@@ -333,3 +334,8 @@ def probe_until(observe: Callable[[], Probe], active: ActiveFaults, within_s: fl
 
     active.waiter.until(holds, within_s, "the probe of a fault", every_s=every_s)
     return probes[-1]
+
+
+@functools.cache
+def _examples(kind: type[Fault]) -> tuple[Fault, ...]:
+    return tuple(kind.draw(random.Random(seed), nth) for seed in range(16) for nth in range(3))

@@ -178,6 +178,7 @@ class ClusterRun:
         cluster = self.cluster
         cluster.prepare(self.plan.needs)
         cluster.probe_requests = ProbeRequests(self.plan.system, self.plan.workload)
+        cluster.program_timeout_s = self.plan.scenario_timeout_s
         try:
             cluster.start()
             self._processes = ClientProcesses(self.config, self.plan.workload.threads, cluster)

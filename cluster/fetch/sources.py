@@ -8,7 +8,7 @@ import tempfile
 import tomllib
 from collections.abc import Sequence
 from dataclasses import dataclass
-from functools import cache
+from functools import cache, lru_cache
 from pathlib import Path
 from typing import Any, ClassVar, Protocol
 
@@ -45,10 +45,20 @@ class Program:
     def sha256(self) -> str:
         """Return the SHA-256 of the file; of a folder, that of the lines that `sha256sum` prints for its files."""
         if self.path.is_file():
-            return sha256_of(self.path)
+            return _sha256(self.path)
         files = sorted(path for path in self.path.rglob("*") if path.is_file() and "__pycache__" not in path.parts)
-        lines = "".join(f"{sha256_of(file)}  {file.relative_to(self.path)}\n" for file in files)
+        lines = "".join(f"{_sha256(file)}  {file.relative_to(self.path)}\n" for file in files)
         return hashlib.sha256(lines.encode(errors="surrogateescape")).hexdigest()
+
+
+def _sha256(file: Path) -> str:
+    status = file.stat()
+    return _sha256_of_version(file.absolute(), status.st_ctime_ns, status.st_size)
+
+
+@lru_cache(maxsize=4096)
+def _sha256_of_version(file: Path, changed_ns: int, size: int) -> str:
+    return sha256_of(file)
 
 
 class Source(Protocol):

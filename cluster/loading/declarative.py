@@ -20,7 +20,7 @@ from typing import Any, ClassVar
 
 from capsize.cluster.agent.clocks.programs import why_not_preloaded
 from capsize.cluster.agent.startable import why_not_startable
-from capsize.cluster.client import Client
+from capsize.cluster.client import Client, KeepsClients
 from capsize.cluster.fetch.command_scope import command_folder
 from capsize.cluster.loading.built_files import build_files
 from capsize.cluster.loading.declarations import REQUESTS
@@ -55,7 +55,7 @@ ADVERTISED = ("peer", "reach", "founder")
 """The placeholders for addresses at which nodes reach each other."""
 
 
-class DescribedSystem(System):
+class DescribedSystem(System, KeepsClients):
     """Base class of described systems; `description` is the content of the TOML file, which lies in `folder`."""
 
     left_out = LEFT_OUT
@@ -83,6 +83,10 @@ class DescribedSystem(System):
     @cached_property
     def _programs(self) -> ProgramPool:
         return ProgramPool()
+
+    def close_idle_clients(self) -> None:
+        self.hook_requests.close_idle()
+        self._programs.close_idle()
 
     def prepare(self) -> None:
         if build := self.description.get("build"):

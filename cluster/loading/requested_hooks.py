@@ -145,9 +145,15 @@ class HookRequests:
             with self._lock:
                 left_s = (self._kept_at_s or 0.0) + IDLE_S - time.monotonic()
                 if left_s <= 0:
-                    idle, self._kept, self._kept_at_s = self._kept, {}, None
+                    self._kept_at_s = None
                     break
             time.sleep(left_s)
+        self.close_idle()
+
+    def close_idle(self) -> None:
+        """Close the clients that are kept for the next request."""
+        with self._lock:
+            idle, self._kept = self._kept, {}
         for client in idle.values():
             client.close()
 

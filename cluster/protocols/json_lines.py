@@ -19,7 +19,7 @@ import subprocess
 import tempfile
 import time
 from abc import abstractmethod
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import IO, Any
 
@@ -46,8 +46,7 @@ os.register_at_fork(after_in_child=_programs.clear)
 @atexit.register
 def _kill_programs() -> None:
     """End the programs that pools keep. One that hangs notices neither its closed stdin nor the terminal's signals."""
-    for process in tuple(_programs):
-        kill_tree(process)
+    kill_tree(*_programs)
 
 
 class NotKnown(Exception):
@@ -241,17 +240,25 @@ class ProgramClient(LineClient):
         _programs.add(self._process)
 
     def close(self) -> None:
-        process, self._process = self._process, None
-        if process is None:
-            return
-        kill_tree(process)  # first: a script that sees the end of its input would leave orphans
-        _programs.discard(process)
-        for stream in (process.stdin, process.stdout, self._stderr):
-            if stream is not None:
-                with contextlib.suppress(OSError):
-                    stream.close()
-        with contextlib.suppress(subprocess.TimeoutExpired):
-            process.wait(2.0)
+        self.close_all([self])
+
+    @staticmethod
+    def close_all(clients: Iterable[ProgramClient]) -> None:
+        """Close several clients, with one search for the children of their programs."""
+        running: dict[subprocess.Popen[bytes], IO[bytes] | None] = {}
+        for client in clients:
+            process, client._process = client._process, None
+            if process is not None:
+                running[process] = client._stderr
+        kill_tree(*running)  # first: a script that sees the end of its input would leave orphans
+        for process, stderr in running.items():
+            _programs.discard(process)
+            for stream in (process.stdin, process.stdout, stderr):
+                if stream is not None:
+                    with contextlib.suppress(OSError):
+                        stream.close()
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                process.wait(2.0)
 
     def _send(self, line: bytes) -> None:
         process = self._process

@@ -58,6 +58,12 @@ class ProgramPool:
                 self._is_expiring = True
                 SupervisedThread("idle programs", self._expire).start()
 
+    def close_idle(self) -> None:
+        """End the programs that have no client."""
+        with self._lock:
+            idle, self._idle = self._idle, {}
+        ProgramClient.close_all(idle)
+
     def _expire(self) -> None:
         """Wait until no program is idle, and end them all if the pool is no longer used."""
         has_more = True
@@ -68,8 +74,7 @@ class ProgramPool:
                 for program in expired:
                     del self._idle[program]
                 has_more = self._is_expiring = bool(self._idle)
-            for program in expired:
-                program.close()
+            ProgramClient.close_all(expired)
 
 
 class PooledClient(Client):

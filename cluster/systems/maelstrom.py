@@ -17,7 +17,7 @@ from typing import Any
 
 from capsize.cluster.agent.startable import why_not_startable
 from capsize.cluster.backends.local import LocalNode
-from capsize.cluster.client import Client
+from capsize.cluster.client import Client, KeepsClients
 from capsize.cluster.hook_table import HOOK_TABLE
 from capsize.cluster.link_quality import LinkQuality
 from capsize.cluster.loading.requested_hooks import HookRequests, requested
@@ -33,7 +33,7 @@ HOOKS = tuple(name for name, row in HOOK_TABLE.items() if row.maelstrom)
 """The hooks that a program can answer."""
 
 
-class Maelstrom(System):
+class Maelstrom(System, KeepsClients):
     """Any program that uses Maelstrom's protocol: --bin ./my-raft, or --bin 'python3 raft.py'."""
 
     name = "maelstrom"
@@ -83,6 +83,9 @@ class Maelstrom(System):
         for hook in sorted(self.hooks - set(HOOKS)):
             raise no_such("hook", hook, HOOKS, flag="--opt hooks")
         self.hook_requests = HookRequests(self, lambda node: MaelstromClient(self.routes[node.name][1], node.name))
+
+    def close_idle_clients(self) -> None:
+        self.hook_requests.close_idle()
 
     def prepare(self) -> None:
         """Check that `bin` names a program."""

@@ -19,6 +19,8 @@ REFUSED_ENOUGH = 30
 """Refusals in a row, `RETRY_S` apart, after which a node is taken not to serve a read: no election takes longer."""
 NOT_LEADER_S = REFUSED_ENOUGH * RETRY_S
 """A node that forwards reads may answer `not_leader` for this long, until it knows the leader."""
+READS_PER_CLIENT = 32
+"""Fewer reads are not worth another client, which may have to start a program."""
 SILENT_S = 2.0
 """A node that gives no answer for this long gets one more client."""
 
@@ -63,6 +65,7 @@ class FinalReads:
         shares: dict[Worker, range] = {}
         for node in self._left:
             of_node = [worker for worker in self._workers if worker.node == node]
+            del of_node[1 + len(self._requests) // READS_PER_CLIENT :]
             shares |= {worker: range(at, len(self._requests), len(of_node)) for at, worker in enumerate(of_node)}
         reading = {worker: self._launch(worker, share) for worker, share in shares.items()}
         while alive := [thread for thread in reading.values() if thread.is_alive()]:

@@ -118,10 +118,9 @@ class Load:
         """The longest time that an operation may still take."""
         return max(worker.extra_s for worker in self._workers) + 2 * self._timeout_s + 2 * GRACE_S
 
-    def start(self) -> None:
-        """Start all client threads."""
-        for thread in range(len(self._workers)):
-            self._launch(thread)
+    def start(self, *, one_per_node: bool = False) -> None:
+        """Start the client threads. With `one_per_node`, the others wait until the load is resumed or must watch."""
+        self._launch_first(len(self.nodes) if one_per_node else len(self._workers))
         SupervisedThread("load", self._replace_stuck).start()
 
     @property
@@ -143,10 +142,13 @@ class Load:
         A client that has just acquired something still releases it, here and after `end`. See `Workload.acquiring`.
         """
         self._passing = passing
+        if passing:
+            self._launch_first(len(self._workers))
 
     def resume(self) -> None:
         """Continue after `pause`."""
         self._passing = None
+        self._launch_first(len(self._workers))
         self._waiter.wake()
 
     def end(self) -> None:
@@ -207,6 +209,11 @@ class Load:
         """Disconnect every client. Those that do not return in time are left behind."""
         self.end()
         close_clients(self._workers)
+
+    def _launch_first(self, count: int) -> None:
+        for number in range(min(count, len(self._workers))):
+            if number not in self._running and not self._waiter.is_cancelled:
+                self._launch(number)
 
     def _launch(self, number: int) -> None:
         arguments = (number, self._workers[number].epoch)

@@ -25,8 +25,9 @@ def can_delete(cluster: Cluster) -> bool:
     leader, _ = cluster.leader()
     leads_key = leader in cluster.client_nodes and not cluster.groups.are_named
     processes = itertools.count(READY_PROCESS + 1)
+    timeout_s = max(TIMEOUT_S, cluster.program_timeout_s)
     for node in [leader] if leader is not None and leads_key else cluster.client_nodes:
-        with Worker.bounded(node.name, clients_of(cluster), TIMEOUT_S, processes) as worker:
+        with Worker.bounded(node.name, clients_of(cluster), timeout_s, processes) as worker:
             try:
                 worker.send(Invocation("write", READY_KEY, 1)).reply_or_raise()
                 worker.send(Invocation("delete", READY_KEY)).reply_or_raise()

@@ -18,10 +18,18 @@ from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation
 from capsize.machine import usable_cores
 from capsize.run.clients.load import client_settings
+from capsize.run.phases.load_time import quiet_start_s
 from capsize.run.plan.planner import RunPlan
 from capsize.run.plan.scenarios import OBJECTS_AT_ONCE
+from capsize.workloads.framework.objects import has_objects
 
 log = logging.getLogger(__name__)
+
+
+def needs_load(plan: RunPlan) -> bool:
+    """Return whether the random load has more to do than the first write: scenarios send their own requests."""
+    is_scripted = plan.has_scenarios and has_objects(plan.workload) and not plan.random_share_s
+    return not is_scripted or quiet_start_s(plan.config) > 0
 
 
 def warm_up_programs(plan: RunPlan, cluster: Cluster) -> None:
@@ -36,6 +44,8 @@ def warm_up_programs(plan: RunPlan, cluster: Cluster) -> None:
 def _pooled_clients(plan: RunPlan, cluster: Cluster, in_use: contextlib.ExitStack) -> Iterator[Client]:
     nodes = [node.name for node in cluster.client_nodes]
     settings = client_settings(plan.workload, nodes, plan.config.timeout_s, plan.system.election_s)
+    if not needs_load(plan):
+        del settings[len(nodes) :]
     if plan.has_scenarios:  # a program keeps the timeout that it was started with
         settings += [(node, plan.scenario_timeout_s) for node in nodes] * OBJECTS_AT_ONCE
     for node, timeout_s in settings:

@@ -15,6 +15,7 @@ from __future__ import annotations
 import contextlib
 import logging
 import threading
+import time
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
@@ -40,6 +41,8 @@ Polls = Mapping[str, Poll | None]
 Replica = tuple[str, str | None]
 """A node and one of its groups; None for the node's own status."""
 POLL_S = 0.25
+SHARED_NS = 100_000_000
+"""If a wait has asked a node within this time, its answer is taken instead of a new one."""
 CRASH_POLL_S = 1.0
 STOP_TIMEOUT_S = 5.0
 RECORDED = tuple(name for name in NodeStatus.__dataclass_fields__ if name not in ("observations", "groups"))
@@ -101,7 +104,11 @@ class StatusPoller:
         others = [node.name for node in self._cluster.nodes if node.name != name]
         for _ in waiter.ticks(POLL_S):
             try:
-                polls = self._cluster.polls(without=others)
+                recent = self._cluster.last_polls.get(name)
+                if recent is not None and recent.call_ns > time.monotonic_ns() - SHARED_NS:
+                    polls: Polls = {name: recent}
+                else:
+                    polls = self._cluster.polls(without=others)
                 with self._lock:
                     if not waiter.is_cancelled:
                         self.hear(polls)

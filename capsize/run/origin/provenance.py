@@ -5,6 +5,7 @@ from __future__ import annotations
 import platform
 import shlex
 import sys
+from functools import cache
 from importlib.metadata import PackageNotFoundError, version
 from pathlib import Path
 from typing import Any
@@ -42,6 +43,11 @@ def users_program(system: System) -> dict[str, str] | None:
 
 def origin() -> dict[str, Any]:
     """Return versions, machine, commit and working directory for run.json; unknown ones are None."""
+    return {**_installation(), "directory": str(Path.cwd())}
+
+
+@cache
+def _installation() -> dict[str, Any]:
     versions: dict[str, str | None] = {"capsize": __version__, "python": sys.version.split()[0]}
     for name in LIBRARIES:
         try:
@@ -53,7 +59,6 @@ def origin() -> dict[str, Any]:
         "kernel": platform.release(),
         "machine": platform.machine(),
         "commit": commit(),
-        "directory": str(Path.cwd()),
     }
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from capsize.config import LOAD_KEY, is_given
 from capsize.nemesis.scenario import Scenario
 from capsize.run.clients.optional_operations import can_delete
+from capsize.run.clients.warm_up import needs_load
 from capsize.run.cluster_run import ClusterRun
 from capsize.run.monitors.early_stop import EarlyStop
 from capsize.run.output.progress_listener import Phase
@@ -45,7 +46,7 @@ class LoadPhase:
         if "delete" in workload.optional and can_delete(session.cluster):
             workload.confirmed = frozenset({"delete"})
         load = session.clients.new_load()
-        load.start()
+        load.start(one_per_node=not needs_load(session.plan))
         self._wait_for_first_write()
         self._began_ns = session.watch.now_ns()
         session.liveness.start()

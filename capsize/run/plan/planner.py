@@ -14,7 +14,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 from random import Random
 
@@ -308,16 +308,19 @@ def prepare_system(system: System, backend: Backend) -> None:
 def explain_impossible(name: str, plan: RunPlan, backend: Backend, *, is_default: bool = False) -> str:
     """Return why a fault is impossible here, in any of its variants; "" if it is possible."""
     kinds = choose((name,))
-    steps = tuple(step_of(kinds[0], Random(nth), nth, 0.0, 1.0, fault) for nth, fault in enumerate(kinds[0].examples()))
-    schedule = aim_schedule(Schedule(steps, 0), kinds, plan.system)
+    schedule = aim_schedule(_example_schedule(kinds[0]), kinds, plan.system)
     config, system = plan.config, plan.system
+    lacks = {  # each answer takes a call of the adapter
+        needs: requirements.explain_backend(config, system, step, backend, is_default=is_default)
+        for needs, step in {step.needs: step for step in schedule.steps}.items()
+    }
     for step in schedule.steps:
         reason = (
             requirements.explain_size(config, step)
             or requirements.explain_hooks(config, system, step)
             or explain_upgrade(system, plan.upgraded, step)
             or requirements.explain_rollback(config, plan.workload, step)
-            or requirements.explain_backend(config, system, step, backend, is_default=is_default)
+            or lacks[step.needs]
         )
         if reason:
             return reason
@@ -326,6 +329,12 @@ def explain_impossible(name: str, plan: RunPlan, backend: Backend, *, is_default
         if (place := requirements.unknown_failpoint(system, step)) is not None:
             return f"needs the failpoint {place}, which {config.system} does not have"
     return ""
+
+
+@cache
+def _example_schedule(kind: type[Fault]) -> Schedule:
+    examples = enumerate(kind.examples())
+    return Schedule(tuple(step_of(kind, Random(nth), nth, 0.0, 1.0, fault) for nth, fault in examples), 0)
 
 
 def supports_workload(config: RunConfig) -> bool:

@@ -25,7 +25,7 @@ from capsize.workloads.framework.objects import has_objects
 from capsize.workloads.framework.spec_workload import SpecWorkload
 from capsize.workloads.large import LargeRegisters
 
-OBJECTS_AT_ONCE = 4
+OBJECTS_AT_ONCE = 3
 """How many objects of a scenario get requests at the same time."""
 SHORTEST_PLAY_S = 1.0
 """No scenario takes less time than this, which limits how many steps are worth generating."""

@@ -35,7 +35,8 @@ from capsize.waiter import Waiter
 T = TypeVar("T")
 Nodes = Node | str | Iterable[Node | str]
 
-POLL_S = 0.02
+POLL_S, MAX_POLL_S, POLL_SHARE = 0.02, 0.1, 0.1
+"""Between two polls, a wait pauses for this share of the time that it has lasted, within these limits."""
 STATUS_S = 1.1
 """How long a poll waits for a node that does not answer: a little more than the second that `status` may take."""
 WITHOUT_INDEXES_S = 0.25
@@ -216,7 +217,7 @@ class ClusterControl:
         """Like `until`, but the time counts only from when these nodes have started, within their limit for that."""
         limits, began_s = self.run.probes.limits, self.waiter.now_s()
         end_s = began_s + within_s
-        while not (result := self.until(condition, min(IDLE_S, end_s - self.waiter.now_s()), reason)):
+        while not (result := self._until(condition, began_s, min(end_s, self.waiter.now_s() + IDLE_S), reason)):
             now_s = self.waiter.now_s()
             if now_s < began_s + limits.start_timeout_s and any(map(self._is_starting, nodes)):
                 end_s = now_s + within_s
@@ -286,9 +287,18 @@ class ClusterControl:
     def until(self, condition: Callable[[], T], within_s: float | None = None, reason: str = "a scenario") -> T | None:
         """Return the first true result of `condition`; None if there was none in time, by default several elections."""
         __tracebackhide__ = True
-        self.blocks.check(is_over=False)
         within_s = self.run.probes.limits.usual_s if within_s is None else within_s
-        result = self.waiter.result_of(condition, within_s, reason, every_s=POLL_S)
+        began_s = self.waiter.now_s()
+        return self._until(condition, began_s, began_s + within_s, reason)
+
+    def _until(self, condition: Callable[[], T], began_s: float, end_s: float, reason: str) -> T | None:
+        __tracebackhide__ = True
+        self.blocks.check(is_over=False)
+
+        def pause_s() -> float:
+            return min(MAX_POLL_S, max(POLL_S, POLL_SHARE * (self.waiter.now_s() - began_s)))
+
+        result = self.waiter.result_of(condition, end_s - self.waiter.now_s(), reason, every_s=pause_s)
         self.require(not self.waiter.is_cancelled, "the run ended first")
         return result
 

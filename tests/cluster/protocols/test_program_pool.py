@@ -108,3 +108,12 @@ def test_a_program_that_has_ended_is_replaced_and_an_idle_one_is_ended(
     monkeypatch.setattr(program_pool, "IDLE_S", 0.0)
     second.close()
     assert wait_until(lambda: not psutil.pid_exists(pid), 20.0, 0.02)
+
+
+def test_the_end_of_a_cluster_ends_the_idle_programs_at_once(pool: ProgramPool) -> None:
+    clients = [opened(pool), opened(pool)]
+    pids = [client.request("pid") for client in clients]
+    for client in clients:
+        client.close()
+    pool.close_idle()
+    assert not any(map(psutil.pid_exists, pids))

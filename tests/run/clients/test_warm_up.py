@@ -27,13 +27,13 @@ for line in sys.stdin:
 def warm_up(make_client, has_scenarios=False):
     """Warm up four clients on two nodes. The first one is patient."""
     system = SimpleNamespace(election_s=30.0, client=lambda node, process: make_client(node))
-    workload = SimpleNamespace(threads=4, is_patient=lambda thread: thread == 0)
+    workload = SimpleNamespace(name="own", threads=4, is_patient=lambda thread: thread == 0)
     cluster = SimpleNamespace(
         client_nodes=[SimpleNamespace(name="n1"), SimpleNamespace(name="n2")],
         node=lambda name: name,
         probe_requests=SimpleNamespace(query=lambda: Invocation("read", "spare")),
     )
-    plan = SimpleNamespace(system=system, workload=workload, config=SimpleNamespace(timeout_s=60.0))
+    plan = SimpleNamespace(system=system, workload=workload, config=SimpleNamespace(timeout_s=60.0), random_share_s=5)
     plan.has_scenarios, plan.scenario_timeout_s = has_scenarios, 75.0
     warm_up_programs(plan, cluster)
 
@@ -54,7 +54,7 @@ def test_each_client_of_the_load_finds_a_program_that_has_served_one_query(outco
         assert client.request("seen") == ["open", "read", "open"]
 
 
-@pytest.mark.parametrize(("has_scenarios", "programs"), [(True, 8), (False, 0)])
+@pytest.mark.parametrize(("has_scenarios", "programs"), [(True, 6), (False, 0)])
 def test_the_clients_of_scenarios_get_programs_with_their_own_timeout(has_scenarios, programs):
     clients = []
 

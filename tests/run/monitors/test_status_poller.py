@@ -111,12 +111,26 @@ def test_a_silent_node_does_not_delay_the_polls_of_the_others(monkeypatch: pytes
         return {"n2": Poll(NodeStatus("n2", role="leader", term=next(terms)), 0, 0)}
 
     monkeypatch.setattr("capsize.run.monitors.status_poller.POLL_S", 0.001)
-    cluster = SimpleNamespace(nodes=[SimpleNamespace(name="n1"), SimpleNamespace(name="n2")], polls=polls)
+    cluster = SimpleNamespace(
+        nodes=[SimpleNamespace(name="n1"), SimpleNamespace(name="n2")], polls=polls, last_polls={}
+    )
     poller = StatusPoller(cast(Cluster, cluster), Mock(), cast(Recorder, Lines()), origin_ns=0)
     poller.start()
     assert Waiter().until(lambda: (poller.current[1] or 0) >= 5, 60, "five polls")
     poller.stop()
     silence.cancel()
+
+
+def test_the_answer_that_a_wait_has_just_got_saves_a_poll(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("capsize.run.monitors.status_poller.POLL_S", 0.001)
+    monkeypatch.setattr("capsize.run.monitors.status_poller.SHARED_NS", 10**30)
+    last_polls = {"n1": Poll(NodeStatus("n1", role="leader", term=7), 0, 0)}
+    cluster = SimpleNamespace(nodes=[SimpleNamespace(name="n1")], polls=Mock(), last_polls=last_polls)
+    poller = StatusPoller(cast(Cluster, cluster), Mock(), cast(Recorder, Lines()), origin_ns=0)
+    poller.start()
+    assert Waiter().until(lambda: poller.current == ("n1", 7), 60, "a poll")
+    poller.stop()
+    cluster.polls.assert_not_called()
 
 
 def test_a_crash_is_recorded_with_the_calls_that_its_disk_refused(monkeypatch: pytest.MonkeyPatch) -> None:
