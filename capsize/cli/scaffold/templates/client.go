@@ -79,12 +79,23 @@ var moved = map[int]bool{301: true, 302: true, 307: true, 308: true}
 var reportsError = regexp.MustCompile(`"err(or)?":("[^"]|[{t1-9-])|"success":false`)
 
 var server = os.Args[1]
-var client http.Client // a new connection for each request: on a kept one, Go may repeat a request by itself
+var client http.Client  // a new connection for each request: on a kept one, Go may repeat a request by itself
+var keeping http.Client // keeps its connection, which is much cheaper
 
+// The requests that change nothing, so that a repeat does no harm.
+// @IF SPEC@
+// Add the queries of your class.
+var harmless = map[string]bool{"status": true}
+
+// @ELSE@
+var harmless = map[string]bool{"status": true, "read": true}
+
+// @END@
 // Return the outcome. ok: it happened. fail: it did not and never will. info: unknown.
 // An error that you do not know is "info", with every server: after a wrong "fail", capsize blames your Raft.
 func answer(op operation) reply {
 	if op.F == "open" {
+		keeping.CloseIdleConnections()
 		connection, err := net.DialTimeout("tcp", server, client.Timeout)
 		if err != nil {
 			return lost(err)
@@ -96,7 +107,11 @@ func answer(op operation) reply {
 	if method == "" {
 		return reply{Type: "fail", Error: "unknown operation " + op.F}
 	}
-	response, err := exchange(method, "http://"+server+path, body, 3)
+	sender := &client
+	if harmless[op.F] {
+		sender = &keeping
+	}
+	response, err := exchange(sender, method, "http://"+server+path, body, 3)
 	if err != nil {
 		return lost(err)
 	}
@@ -208,7 +223,7 @@ func hasUnknownWord(op operation, body string) bool {
 
 // @END@
 // Send a request, and follow redirects: a follower may name the leader.
-func exchange(method, url, body string, redirects int) (*http.Response, error) {
+func exchange(sender *http.Client, method, url, body string, redirects int) (*http.Response, error) {
 	request, err := http.NewRequest(method, url, strings.NewReader(body))
 	if err != nil {
 		return nil, err
@@ -216,13 +231,13 @@ func exchange(method, url, body string, redirects int) (*http.Response, error) {
 	if body != "" {
 		request.Header.Set("Content-Type", "application/json")
 	}
-	response, err := client.Do(request)
+	response, err := sender.Do(request)
 	if err != nil {
 		return nil, err
 	}
 	if leader, err := response.Location(); err == nil && moved[response.StatusCode] && redirects > 0 {
 		response.Body.Close()
-		return exchange(method, leader.String(), body, redirects-1)
+		return exchange(sender, method, leader.String(), body, redirects-1)
 	}
 	return response, nil
 }
@@ -240,6 +255,8 @@ func main() {
 	client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	seconds, _ := strconv.ParseFloat(os.Getenv("CAPSIZE_TIMEOUT_S"), 64)
 	client.Timeout = time.Duration(seconds * float64(time.Second))
+	keeping = client
+	keeping.Transport = &http.Transport{}
 	lines := bufio.NewScanner(os.Stdin)
 	lines.Buffer(nil, 1<<24)
 	for lines.Scan() {
