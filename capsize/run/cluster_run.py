@@ -417,6 +417,7 @@ class ClusterRun:
         def on_verdict(verdict: Verdict) -> None:
             if verdict.valid is False:
                 keep_data(self.cluster, self.record)
+            self.cluster.backend.has_passed = verdict.valid is True
             if remove:
                 self._removal = in_background("removal", lambda: remove_cluster(self.cluster))
 

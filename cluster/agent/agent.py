@@ -7,6 +7,7 @@ The controller calls every method with `@request` by its name, such as `agent.di
 from __future__ import annotations
 
 import contextlib
+import glob
 import os
 import shutil
 import signal
@@ -20,7 +21,7 @@ from capsize.cluster.agent.disks.base import FILE_TIME_LAG_S, Disk
 from capsize.cluster.agent.disks.ext4 import Ext4Disk
 from capsize.cluster.agent.disks.fuse import FuseDisk
 from capsize.cluster.agent.files import Files, empty
-from capsize.cluster.agent.host import TOOLS_ENV, RequestError
+from capsize.cluster.agent.host import TOOLS_ENV, RequestError, read_text, run
 from capsize.cluster.agent.host_lock import HostLock
 from capsize.cluster.agent.limits import ControlGroup
 from capsize.cluster.agent.links.firewall import Firewall, chain_of
@@ -30,7 +31,7 @@ from capsize.cluster.agent.log_files import FOUND_SUFFIX, files_below, paths_nam
 from capsize.cluster.agent.log_times import SUFFIX, LogTimes
 from capsize.cluster.agent.no_proxy import no_proxy_for
 from capsize.cluster.agent.process import Process
-from capsize.cluster.agent.process_table import all_processes, boot_id, live_descendants, open_paths
+from capsize.cluster.agent.process_table import all_processes, boot_id, live_descendants, open_paths, runs
 from capsize.cluster.agent.protocol import request
 from capsize.cluster.agent.results import ClockReading, Damage, Listener
 from capsize.cluster.agent.stacks import Stacks
@@ -143,6 +144,32 @@ class Agent:
         if self.removes:
             shutil.rmtree(self.root, ignore_errors=True)
         return problems
+
+    @request(within_s=30.0)
+    def renew(self) -> list[str]:
+        """Remove everything that capsize made on this host, and end with `RENEW_CODE`. Return as `quit`.
+
+        A new agent serves the next cluster, so that no fault, clock or count of this one can reach it.
+        """
+        self.ends = True
+        problems = self.quit()
+        if self.firewall.ready:
+            problems.append("the firewall chain could not be removed")
+        for folder in ("install", "log", "run", "disk", "store"):
+            shutil.rmtree(os.path.join(self.root, folder), ignore_errors=True)
+        return problems
+
+    @request(within_s=60.0, repeatable=True)
+    def digest_of_host(self, folders: list[str]) -> str:
+        """Return a digest of what a system can leave in a container: files, processes, mounts and shared memory."""
+        import hashlib  # here, so that the agent starts faster
+
+        lock = ["-path", "/run/xtables.lock", "-o"]  # of iptables
+        listing = ["-type", "d", "-printf", r"%p\n", "-o", "-printf", r"%p %s %C@\n"]
+        lines = sorted(run(["find", *folders, "-xdev", *lock, *listing], 50.0).splitlines())
+        lines += sorted(str(pid) for pid in all_processes() if pid != os.getpid() and runs(pid))
+        lines += map(read_text, ["/proc/self/mounts", *sorted(glob.glob("/proc/sysvipc/*"))])  # noqa: PTH207
+        return hashlib.sha256("\n".join(lines).encode()).hexdigest()
 
     def kill_descendants(self) -> None:
         """Kill every process that this one started, except the one that serves the disk: it ends by itself."""

@@ -11,7 +11,7 @@ from concurrent.futures import TimeoutError as FutureTimeout
 from typing import Any
 
 from capsize.cluster.agent.agent import Agent
-from capsize.cluster.agent.protocol import Offer, Remote, from_line, offers_of, to_line
+from capsize.cluster.agent.protocol import LAST_REQUESTS, Offer, Remote, from_line, offers_of, to_line
 from capsize.errors import BackendError
 from capsize.supervisor import Part
 
@@ -50,6 +50,7 @@ class AgentConnection:
         self._again = again
         self._report_end, self._part = report_end, part
         self._has_quit = False
+        self._renewal: Future[Any] | None = None
         self._parked: list[bytes] | None = None
         """Requests that wait for a lost connection; None while there is a connection."""
         self._ids = itertools.count(1)
@@ -85,8 +86,10 @@ class AgentConnection:
                 future.set_exception(BackendError(self._gone))
                 return future
             self._open[number] = future, repeatable, line
-            if call["do"] == "quit":
+            if call["do"] in LAST_REQUESTS:
                 self._again, self._has_quit = None, True
+            if call["do"] == "renew":  # the next agent gets a connection of its own, over the same channel
+                self._gone, self._renewal = f"{self.name}: its cluster was removed", future
             if self._parked is not None:
                 self._parked.append(line)
                 return future
@@ -118,7 +121,7 @@ class AgentConnection:
                 output = self._crash_output()
                 gone = f"{self.name}: the agent is gone{reason}" + (f" ({output})" if output else "")
                 if again is None:
-                    self._gone = gone
+                    self._gone = self._gone or gone
             for future in left:
                 future.set_exception(BackendError(gone if again is None else f"{self.name}: the connection was lost"))
             if again is None or not self._reconnect(again):
@@ -129,6 +132,8 @@ class AgentConnection:
         try:
             for line in self._lines:
                 self._take(line)
+                if self._renewal is not None and self._renewal.done():
+                    break
         except (OSError, ValueError) as error:
             return f": {error}"
         return ""

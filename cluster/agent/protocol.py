@@ -31,6 +31,12 @@ if TYPE_CHECKING:
     """Sends a request (name, args, kwargs), and returns a function that waits for its result."""
 
 
+LAST_REQUESTS = ("quit", "renew")
+"""An agent ends after its answer to one of these."""
+RENEW_CODE = 75
+"""The exit code with which an agent asks for a successor."""
+
+
 class Offer(NamedTuple):
     """How a request is executed."""
 

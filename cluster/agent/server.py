@@ -33,7 +33,7 @@ from typing import Any, BinaryIO
 
 from capsize.cluster.agent.agent import Agent
 from capsize.cluster.agent.host import use_private_mounts
-from capsize.cluster.agent.protocol import Offer, execute, from_line, offers_of, to_line
+from capsize.cluster.agent.protocol import LAST_REQUESTS, RENEW_CODE, Offer, execute, from_line, offers_of, to_line
 from capsize.cluster.agent.spare_threads import run_in_thread
 from capsize.cluster.agent.unexpected_ends import ENDS, watch_threads
 
@@ -48,6 +48,8 @@ class Server:
         self.waits_s = waits_s
         self.last_request_at = time.monotonic()
         self.write_lock = threading.Lock()
+        self.is_silent = False
+        self.exit_code = 0
         self.ended: list[tuple[str, str]] = []
         self.lanes: dict[str, queue.SimpleQueue[dict[str, Any]]] = {}
         for lane in sorted({offer.lane for offer in offers_of(Agent).values()} - {""}):
@@ -72,8 +74,9 @@ class Server:
             return False
         request = from_line(line)
         lane = self.lanes.get(offers_of(Agent).get(request["do"], Offer()).lane)
-        if request["do"] == "quit":
-            self.answer(request)
+        if request["do"] in LAST_REQUESTS:
+            self.exit_code = RENEW_CODE if request["do"] == "renew" else 0
+            self.send(execute(self.agent, request), is_last=True)
             return True
         if lane is not None:
             lane.put(request)
@@ -141,8 +144,11 @@ class Server:
     def answer(self, request: dict[str, Any]) -> None:
         self.send(execute(self.agent, request))
 
-    def send(self, line: bytes) -> None:
+    def send(self, line: bytes, *, is_last: bool = False) -> None:
         with self.write_lock:
+            if self.is_silent:  # further lines belong to the next agent
+                return
+            self.is_silent = is_last
             try:
                 self.answers.write(line)
                 self.answers.flush()
@@ -202,4 +208,4 @@ def main() -> None:
         server.serve(sys.stdin.buffer)
     finally:
         answers.close()
-        os._exit(0)
+        os._exit(server.exit_code)

@@ -31,6 +31,8 @@ class Backend(ABC):
 
     name: str = ""
     nodes: Sequence[Node] = ()
+    has_passed = False
+    """Whether the cluster has passed its test. Only then may `destroy` keep its hosts; see `reuse.py`."""
 
     def __init__(self, label: str, disk: str = "auto") -> None:
         """`disk` is the kind of disk for data directories, one of `config.DISKS`."""

@@ -10,19 +10,25 @@ No container is privileged. What a container gets depends on its disk, and `Syst
 With SYS_ADMIN it runs without an AppArmor profile, which would forbid mounts.
 
 Clients connect to the containers' own addresses if this machine has a route to them, else through `docker_relay`.
+
+Within `reuse.keeping_hosts`, a cluster may take the containers and the network of an earlier one. It gets new agents,
+disks and port numbers, and only if the containers are exactly as they were at their start.
 """
 
 from __future__ import annotations
 
 import contextlib
+import copy
 import ipaddress
 import json
 import logging
 import os
+import threading
 import zlib
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Hashable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
 from functools import cached_property, partial
 from typing import Any
 
@@ -33,7 +39,7 @@ import psutil
 from capsize.cluster.agent.connection import AgentConnection
 from capsize.cluster.agent.launch import command
 from capsize.cluster.agent.links.probes import send_token
-from capsize.cluster.agent.protocol import begin
+from capsize.cluster.agent.protocol import RENEW_CODE, begin
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.backends.cleanup import thaw_inside
 from capsize.cluster.backends.docker_engine import (
@@ -44,19 +50,22 @@ from capsize.cluster.backends.docker_engine import (
     Attached,
     connect,
     docker_errors,
+    engine_address,
     explanation,
     node_image,
 )
 from capsize.cluster.backends.docker_node import DockerNode
 from capsize.cluster.backends.docker_relay import Relay
+from capsize.cluster.backends.reuse import kept_hosts
 from capsize.cluster.backends.run_manifest import ProcessIdentity, RunManifest
 from capsize.cluster.fetch.platforms import Platform, this_machine
 from capsize.cluster.network.callers import CONTROLLER
-from capsize.cluster.node import Node, names_of
+from capsize.cluster.node import FIRST_PORT, Node, names_of
 from capsize.cluster.protocols.routes import add_route, remove_route
 from capsize.cluster.runs_images import RunsImages
 from capsize.cluster.system import System
 from capsize.errors import BackendError, Refused, UsageError
+from capsize.supervisor import Part
 
 log = logging.getLogger(__name__)
 
@@ -70,8 +79,22 @@ DISK_TRIES = 3
 """A busy engine fails now and then, with the same kind of error as one that cannot give a container this disk."""
 NO_LOG = {"type": "none"}
 """Else the engine would write everything that an agent or the relay sends to a file."""
-MAIN = f'"$@" || fsfreeze --unfreeze {ROOT}/disk 2>/dev/null'
-"""Runs the agent, with which the container ends. A killed agent cannot thaw its disk, and a frozen one would stay."""
+MAIN = (
+    f'while "$@"; code=$?; [ $code = {RENEW_CODE} ]; do :; done; '
+    f"[ $code = 0 ] || fsfreeze --unfreeze {ROOT}/disk 2>/dev/null"
+)
+"""Runs one agent after the other. A killed agent cannot thaw its disk, and a frozen one would stay."""
+WRITABLE = ["/", "/dev/shm"]
+PORTS_PER_CLUSTER, PORT_TURNS = 50, 18
+"""Clusters on the same hosts take turns with the numbers of `CLIENT_PORTS`, so that no old client reaches a new one."""
+
+
+@dataclass(slots=True)
+class _Container:
+    id: str
+    channel: Attached
+    digest: str = ""
+    """Of its content before the first cluster, if it may be kept."""
 
 
 class DockerBackend(Backend):
@@ -92,7 +115,12 @@ class DockerBackend(Backend):
         self._asked = disk
         self.settle_disk({})
         self._client = connect()
-        self._agents: list[Attached] = []
+        self._containers: dict[str, _Container] = {}
+        self._system = ""
+        self._kind: Hashable | None = None
+        """What the next cluster must have in common with this one to take its hosts; None if none may."""
+        self._earlier_clusters = 0
+        self._is_handed_over = False
         self._network = f"capsize-{label}"
         self._subnet = ""
         self._relay: Relay | None = None
@@ -143,9 +171,16 @@ class DockerBackend(Backend):
         elif self.image:
             with contextlib.suppress(docker.errors.ImageNotFound):  # `create` reports it
                 self.image_id = str(self._client.images.get(self.image).id)
-        self.container = system.container
+        self.container, self._system = system.container, system.name
 
     def create(self, count: int, first: int = 1) -> Sequence[Node]:
+        kept = kept_hosts()
+        kind = engine_address(), self._system, self.base, self._asked, repr(self.container), count, first
+        if kept is not None and kept.wants(kind) and not (self.image or self.node_names or self._always_relay):
+            self._kind = kind
+            holder = kept.take(kind)
+            if isinstance(holder, DockerBackend) and self._take_over(holder, names_of(count, first)):
+                return self.nodes
         self._manifest = RunManifest.open(self.label)
         try:
             with docker_errors(f"docker: cannot create {count} nodes"):
@@ -160,6 +195,30 @@ class DockerBackend(Backend):
             self.destroy()
             raise
         return self.nodes
+
+    def _take_over(self, holder: DockerBackend, names: Sequence[str]) -> bool:
+        """Make the nodes in the containers of `holder`; if that fails, remove them and return False."""
+        own = vars(self).copy()
+        self.label, self.disk, self.missing = holder.label, holder.disk, dict(holder.missing)
+        self._client, self._manifest, self._containers = holder._client, holder._manifest, holder._containers
+        self._network, self._subnet = holder._network, holder._subnet
+        self._earlier_clusters = holder._earlier_clusters + 1
+        try:
+            with ThreadPoolExecutor(len(names)) as pool:
+                self.nodes = nodes = tuple(pool.map(self._node, names, self._addresses(names).values()))
+            problem = next(filter(None, (node.disk_problem for node in nodes)), "")
+        except BackendError as error:
+            problem = str(error)
+        except BaseException:
+            self.destroy()
+            raise
+        if problem:
+            log.info("docker: making new containers: %s", problem)
+            self.destroy()
+            vars(self).update(own)
+        else:
+            own["_client"].close()
+        return not problem
 
     def _create_nodes(self, names: Sequence[str], image: str) -> None:
         """Create the nodes, with the first kind of disk that Docker and its kernel support."""
@@ -311,32 +370,56 @@ class DockerBackend(Backend):
             stop_signal="SIGKILL",
         )
         process = Attached(self._client, made["Id"])
-        with self._lock:
-            self._agents.append(process)
+        self._containers[name] = _Container(made["Id"], process)
         api.start(made["Id"])
-        agent = AgentConnection(
-            name, process.send, process.lines(), process.crash_output, report_end=self._report_end
-        ).remote
-        node = DockerNode(name, agent, ROOT, addresses[name], self._number, self.why_no_disks)
-        node.container, node.engine = made["Id"], api
-        prepared = begin(node.agent.firewall.prepare)
-        try:
-            self._create_disk(node)
-        except BackendError as error:
-            node.disk_problem = str(error)
-        prepared()
+        node = self._node(name, addresses[name])
         if name == next(iter(addresses)):  # all nodes have the same kernel and image
             self.miss(node.why_no_shape(), "shape")
             self.miss_clocks(node.agent.clock.why_no_vdso(), node.why_no_clock())
             self.miss(node.why_no_pressure(), "pressure")
         return node
 
+    def _node(self, name: str, address: str) -> DockerNode:
+        """Connect to the new agent of a container, and create its disk. Raises BackendError if it has leftovers."""
+        container, report_end = self._containers[name], self._report_end
+        channel, has_node = container.channel, threading.Event()
+
+        def report(part: Part, reason: str) -> None:
+            if has_node.is_set() and self._containers.get(name) is container:  # the run does not use any other
+                report_end(part, reason)
+
+        agent = AgentConnection(name, channel.send, channel.lines(), channel.crash_output, report_end=report).remote
+        if self._kind is not None and (kept := kept_hosts()) is not None:
+            digest = agent.digest_of_host(WRITABLE)
+            if container.digest not in ("", digest):
+                kept.give_up(self._kind)
+                raise BackendError(f"{name}: the last cluster has left files or processes")
+            container.digest = digest
+        node = DockerNode(name, agent, ROOT, address, self._number, self.why_no_disks)
+        node.container, node.engine = container.id, self._client.api
+        prepared = begin(node.agent.firewall.prepare)
+        try:
+            self._create_disk(node)
+        except BackendError as error:
+            node.disk_problem = str(error)
+        prepared()
+        if not node.disk_problem:
+            has_node.set()
+        return node
+
     def _number(self, port: str) -> int:
         """Return the number of a named port. A port whose name is a number has this number: the server chose it."""
-        return int(port) if port.isdigit() else super()._number(port)
+        if port.isdigit():
+            self._kind = None  # the next cluster could not have other numbers
+            return int(port)
+        first = FIRST_PORT + self._earlier_clusters % PORT_TURNS * PORTS_PER_CLUSTER
+        with self._lock:
+            return self._ports.setdefault(port, first + len(self._ports))
 
     # -- taking down -----------------------------------------------------------------------------------------
     def destroy(self) -> Sequence[str]:
+        if self._is_handed_over or self._hand_over():
+            return ()
         self._disconnect()
         relay, self._relay = self._relay, None
         if relay is not None:
@@ -346,12 +429,32 @@ class DockerBackend(Backend):
         with contextlib.closing(self._client):
             return self._finish(thawed=self._quit())
 
+    def _hand_over(self) -> bool:
+        """Empty the hosts, and keep them for the next cluster; return False if that is not wanted or not safe."""
+        kept, kind = kept_hosts(), self._kind
+        is_simple = self.has_passed and self._relay is None and self.disk != "ext4"
+        if kept is None or kind is None or not kept.wants(kind) or not is_simple or not self.nodes or self.heal():
+            return False
+        renewals, problems = [begin(node.agent.renew) for node in self.nodes], list[str]()
+        for renewal in renewals:
+            try:
+                problems += renewal()
+            except BackendError as error:
+                problems.append(str(error))
+        self.nodes = ()
+        if problems:
+            log.info("docker: the containers are not kept: %s", "; ".join(problems))
+            return False
+        holder, self._is_handed_over = copy.copy(self), True
+        kept.put(kind, holder)
+        return True
+
     def _disconnect(self) -> None:
         """Take the containers off the network, one after the other.
 
         Docker 20.10 can miscount containers that end at the same moment, and then keeps their network until a restart.
         """
-        if not self._agents:
+        if not self._containers:
             return
         api: Any = self._client.api
         with contextlib.suppress(OSError):  # the engine does not answer: the clean-up reports it
@@ -364,7 +467,7 @@ class DockerBackend(Backend):
 
         Return whether all have done so.
         """
-        thawed = len(self._agents) == len(self.nodes)
+        thawed = len(self._containers) == len(self.nodes)
         quits = [(node, begin(node.agent.quit)) for node in self.nodes if isinstance(node, DockerNode)]
         for node, problems in quits:
             try:
@@ -373,9 +476,9 @@ class DockerBackend(Backend):
                 thawed = False
                 log.warning("%s", error)
                 thaw_inside(node.engine, node.container)
-        for channel in self._agents:
-            channel.close()
-        self._agents.clear()
+        containers, self._containers = self._containers, {}
+        for container in containers.values():
+            container.channel.close()
         self.nodes = ()
         return thawed
 

@@ -1,12 +1,87 @@
-"""Keeps the hosts of a cluster for the next cluster of this process."""
+"""Keeps the hosts of a cluster for the next cluster of this process.
+
+Only Docker's hosts are kept: containers take seconds to make and remove, while local hosts are just processes.
+"""
 
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Generator
+import logging
+import threading
+from collections.abc import Generator, Hashable
+
+from capsize.cluster.backends.backend import Backend
+
+log = logging.getLogger(__name__)
+
+MAX_KINDS = 2
+"""Enough for tests that alternate between three and five nodes."""
+
+
+class KeptHosts:
+    """Backends whose hosts wait for a cluster, by their kind. Safe from any thread."""
+
+    def __init__(self) -> None:
+        self._idle: dict[Hashable, Backend] = {}
+        self._unfit: set[Hashable] = set()
+        self._is_closed = False
+        self._lock = threading.Lock()
+
+    def wants(self, kind: Hashable) -> bool:
+        """Return whether it is worth keeping hosts of this kind."""
+        return not self._is_closed and kind not in self._unfit
+
+    def give_up(self, kind: Hashable) -> None:
+        """Keep no more hosts of this kind, because its system leaves something on them."""
+        self._unfit.add(kind)
+
+    def take(self, kind: Hashable) -> Backend | None:
+        """Return the backend that holds hosts of this kind. The caller must remove them, or put them back."""
+        with self._lock:
+            return self._idle.pop(kind, None)
+
+    def put(self, kind: Hashable, holder: Backend) -> None:
+        """Keep the hosts of `holder`, and remove the oldest ones if there are too many."""
+        with self._lock:
+            surplus = [self._idle.pop(kind)] if kind in self._idle else []
+            self._idle[kind] = holder
+            while len(self._idle) > (0 if self._is_closed else MAX_KINDS):
+                surplus.append(self._idle.pop(next(iter(self._idle))))
+        _remove(surplus)
+
+    def close(self) -> None:
+        """Remove all hosts, also those that are put back later."""
+        with self._lock:
+            idle, self._idle, self._is_closed = self._idle, {}, True
+        _remove(list(idle.values()))
+
+
+def _remove(holders: list[Backend]) -> None:
+    for holder in holders:
+        try:
+            holder.destroy()  # it logs what is left
+        except Exception:  # the other hosts must still be removed
+            log.exception("the hosts of %s could not be removed; run `capsize cleanup`", holder.label)
+
+
+_blocks: list[KeptHosts] = []
+
+
+def kept_hosts() -> KeptHosts | None:
+    """Return the hosts of the current `keeping_hosts` block; None outside such a block."""
+    return _blocks[-1] if _blocks else None
 
 
 @contextlib.contextmanager
 def keeping_hosts() -> Generator[None]:
-    """Let the clusters in this block, one after the other, use the same hosts where that is safe and cheaper."""
-    yield
+    """Let each cluster in this block take the hosts of an earlier one that has passed its test.
+
+    The hosts keep the label and the manifest of their first cluster, so `capsize cleanup` removes them after a kill.
+    """
+    kept = KeptHosts()
+    _blocks.append(kept)
+    try:
+        yield
+    finally:
+        _blocks.remove(kept)
+        kept.close()
