@@ -108,7 +108,7 @@ class Health:
         for kind, faults in by_kind.items():
             faults = [fault for fault in faults if fault.within is None]  # otherwise its scenario was not reached
             landed, missed = sum(fault.landed is True for fault in faults), [f for f in faults if f.landed is False]
-            if self.are_default and not self.is_durable and any(map(found_no_disk_in_use, missed)):
+            if self.are_default and any(found_no_disk_in_use(each) and not self._needs_disks(each) for each in missed):
                 continue  # the server may keep its state in memory
             if not landed and (missed or kind in self.kinds):
                 why = "; ".join(dict.fromkeys(map(_why, faults))) or "it was never tried"
@@ -117,15 +117,21 @@ class Health:
                 reasons[kind] = f"{kind} landed in only {landed} of {landed + len(missed)} tries: {_why(missed[0])}"
         return reasons
 
+    def _needs_disks(self, fault: RecordedFault) -> bool:
+        """Return whether the server must use its disks: it says so, or it is meant to survive this loss of power."""
+        return self.is_durable or fault.facts.loses_unsynced
+
     def _without_disks(self, history: History, timeline: Timeline) -> RecordedFault | None:
-        """Return a fault which shows that a durable server keeps its commands elsewhere than on capsize's disks.
+        """Return a fault which shows that the server keeps its commands elsewhere than on capsize's disks.
 
         Later faults may seem to land, because a restart rewrites other files.
         """
         changes = history.columns.return_ns[(history.columns.outcome == OK) & ~history.has_f(list(self.reads))]
-        if not self.is_durable or not len(changes):
+        if not len(changes):
             return None
-        later = (fault for fault in timeline.faults.values() if fault.start_ns > changes.min())
+        later = (
+            fault for fault in timeline.faults.values() if fault.start_ns > changes.min() and self._needs_disks(fault)
+        )
         return next(filter(found_no_disk_in_use, later), None)
 
     def _coverage(

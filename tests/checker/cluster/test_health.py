@@ -477,7 +477,7 @@ def test_a_missing_final_read_gets_only_advice_that_the_history_supports(lines, 
 
 
 def on_unused_disks(kind: str, **more: Any) -> list[Event]:
-    detail = unused_detail(["n1"], is_cluster=True)
+    detail, more["fault"] = unused_detail(["n1"], is_cluster=True), {"fault": kind}
     return [
         fault(kind, "intend", 4.2, id=2, **more),
         fault(kind, "probe", 4.3, id=2, landed=False, detail=detail, **more),
@@ -487,7 +487,8 @@ def on_unused_disks(kind: str, **more: Any) -> list[Event]:
 @pytest.mark.parametrize(
     ("lines", "settings", "expected"),
     [
-        (on_unused_disks("power-loss", within=7), {"is_durable": True, "are_default": True}, "unknown"),
+        (on_unused_disks("power-loss", within=7), {"are_default": True}, "unknown"),
+        (on_unused_disks("pause-disk", within=7), {"is_durable": True, "are_default": True}, "unknown"),
         (on_unused_disks("pause-disk"), {}, "unknown"),
         (on_unused_disks("pause-disk"), {"are_default": True}, True),
     ],
