@@ -45,10 +45,10 @@ from other_load import OtherLoad
 from planted_servers import HERE, PlantedBug
 from rediscoveries import ROOT
 
-from capsize.campaign.hunt.search import GENERATION_SIZE, Search
+from capsize.campaign.hunt.search import Search
 from capsize.campaign.testbeds.simulated import close, simulated_testbed
 from capsize.campaign.testbeds.testbed import Testbed
-from capsize.campaign.trial import Trial, TrialResult
+from capsize.campaign.trial import TrialResult
 from capsize.errors import CapsizeError
 
 FIGURES = ROOT / "bench" / "figures" / "planted_cores.jsonl"
@@ -155,14 +155,10 @@ def search(core: Testbed, control: Testbed, known: list[str], state: Measurement
     """
     hunt = Search(state.seed, core)
     if state.trials:
-        hunt.generation(0)  # plays the scripts to choose their variants; that time is counted already
-    waiting: list[Trial] = []
+        hunt.trial(0)  # plays the scripts to choose their variants; that time is counted already
     while state.found is None and state.cpu_s < state.limit_s:
         began_s = _processor_s()
-        if not waiting:
-            generation, done = divmod(state.trials, GENERATION_SIZE)
-            waiting = hunt.generation(generation)[done:]
-        result = core.execute(waiting.pop(0))
+        result = core.execute(hunt.trial(state.trials))
         state = replace(state, trials=state.trials + 1, cpu_s=round(state.cpu_s + _processor_s() - began_s, 2))
         if result.alarms:
             state = _count_invalid(state, result, control, known)

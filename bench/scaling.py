@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from capsize.campaign.batches import Groups, group_size
-from capsize.campaign.hunt.loop import Hunt, Limits
+from capsize.campaign.hunt.session import Hunt, Limits
 from capsize.campaign.testbeds.simulated import simulated_testbed
 from capsize.campaign.trial import TrialResult
 

@@ -7,8 +7,7 @@ the bug prove nothing for certain, so a version gets as many as `capsize replay`
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator, Mapping, Sequence
-from contextlib import closing
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from capsize.campaign.finding.rate import Tally
@@ -34,7 +33,11 @@ class Bisected:
 
 @dataclass(slots=True)
 class Bisection:
-    """A search over versions. `attempts(version)` repeats the finding and yields whether it reproduced."""
+    """A search over versions.
+
+    `attempts(version, take)` repeats the finding, and tells `take` whether it reproduced, until that returns True.
+    It returns earlier if the runs prove nothing.
+    """
 
     versions: Sequence[str]
     """All versions, the oldest first."""
@@ -42,7 +45,7 @@ class Bisection:
     """The version in which the bug was found."""
     rate: Tally
     """Its rate in that version. If it has no failure, the search measures it first."""
-    attempts: Callable[[str], Generator[bool, None, None]]
+    attempts: Callable[[str, Callable[[bool], bool]], None]
     tallies: dict[str, Tally] = field(default_factory=dict[str, Tally])
     """Results by version."""
     missing: dict[str, str] = field(default_factory=dict[str, str])
@@ -90,15 +93,19 @@ class Bisection:
 
     def _try(self, version: str, failures: int, tries: int) -> Tally:
         """Run a version until it has this many failures or tries."""
-        tally = Tally()
-        with closing(self.attempts(version)) as attempts:
-            try:
-                for came_back in attempts:
-                    self.tallies[version] = tally = tally + Tally(int(came_back), 1)
-                    if tally.came_back >= failures or tally.tries >= tries:
-                        break
-                else:
-                    self.missing[version] = "its runs proved nothing"
-            except AdapterError as error:
-                self.missing[version] = str(error)
-        return tally
+
+        def is_enough() -> bool:
+            tally = self.tallies.get(version, Tally())
+            return tally.came_back >= failures or tally.tries >= tries
+
+        def take(came_back: bool) -> bool:
+            self.tallies[version] = self.tallies.get(version, Tally()) + Tally(int(came_back), 1)
+            return is_enough()
+
+        try:
+            self.attempts(version, take)
+            if not is_enough():
+                self.missing[version] = "its runs proved nothing"
+        except AdapterError as error:
+            self.missing[version] = str(error)
+        return self.tallies.get(version, Tally())

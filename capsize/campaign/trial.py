@@ -33,14 +33,11 @@ class Trial:
     seed: int
     options: Mapping[str, Any]
     schedule: Schedule
-    generation: int = field(default=0, compare=False)
-    """The generation of the hunt that it was generated for."""
 
     @property
     def name(self) -> str:
         """Twelve digits, the same for trials that run the same."""
-        decisive = {key: value for key, value in self.to_json().items() if key != "lineage"}
-        return hashlib.sha256(json.dumps(decisive, sort_keys=True).encode()).hexdigest()[:12]
+        return hashlib.sha256(json.dumps(self.to_json(), sort_keys=True).encode()).hexdigest()[:12]
 
     @property
     def size(self) -> str:
@@ -59,7 +56,6 @@ class Trial:
             "seed": self.seed,
             "options": dict(self.options),
             "schedule": json.loads(self.schedule.to_text()),
-            "lineage": {"generation": self.generation},
         }
 
     def as_file(self) -> dict[str, Any]:
@@ -72,7 +68,7 @@ class Trial:
         schedule = parse(json.dumps(data["schedule"]), where="the trial's schedule")
         options = dict(data["options"])
         kind = next((kind for key, kind in _CLASS_BY_OPTION.items() if key in options), Trial)
-        return kind(data["seed"], options, schedule, data.get("lineage", {}).get("generation", 0))
+        return kind(data["seed"], options, schedule)
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,7 +115,7 @@ class LibraryTrial(Trial):
 
     def member(self, trial: Trial) -> LibraryTrial:
         """Return a generated trial as one run of this batch."""
-        return LibraryTrial(trial.seed, {**trial.options, "runs": 1}, trial.schedule, self.generation)
+        return LibraryTrial(trial.seed, {**trial.options, "runs": 1}, trial.schedule)
 
 
 @dataclass(frozen=True, slots=True)
@@ -197,11 +193,6 @@ class TrialResult:
     """Whether a check of safety or liveness left a simulated run unknown; not written."""
     has_open_stall: bool = False
     """Whether a real run is unknown because of a stall that it could not prove; not written."""
-
-    @property
-    def trial_name(self) -> str:
-        """The name of the trial that the hunt submitted."""
-        return self.batch or self.trial.name
 
     @property
     def exact(self) -> bool:

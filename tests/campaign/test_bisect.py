@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Generator
-
 import pytest
 
 from capsize.campaign.bisect import Bisection
@@ -20,12 +18,13 @@ def search(
     """A bug in the versions of `guilty`, where it comes back in one of `every` tries."""
     asked: dict[str, int] = {}
 
-    def attempts(version: str) -> Generator[bool, None, None]:
+    def attempts(version, take):
         for _ in range(100):
             if version in missing:
                 raise AdapterError(f"{version} cannot be had")
             asked[version] = asked.get(version, 0) + 1
-            yield VERSIONS.index(version) in guilty and asked[version] % every == 0
+            if take(VERSIONS.index(version) in guilty and asked[version] % every == 0):
+                return
 
     return Bisection(VERSIONS, known, rate, attempts)
 
@@ -61,7 +60,7 @@ def test_versions_that_cannot_be_had_are_left_out() -> None:
 
 
 def test_a_version_whose_runs_prove_nothing_is_not_called_fixed() -> None:
-    bisection = Bisection(["1", "2"], "1", Tally(9, 10), lambda version: (came_back for came_back in [False]))
+    bisection = Bisection(["1", "2"], "1", Tally(9, 10), lambda version, take: take(False))
     assert bisection.search().fixed is None
     assert set(bisection.missing) == {"2"}
 

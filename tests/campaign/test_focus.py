@@ -11,9 +11,10 @@ from pathlib import Path
 import pytest
 from variants import long_except
 
-from capsize.campaign.hunt.focus import RETRY_EVERY, Focus, list_outages
+from capsize.campaign.hunt.fault_runs import list_outages
+from capsize.campaign.hunt.focus import RETRY_EVERY, Focus
 from capsize.campaign.hunt.scenario_runs import ScenarioRuns
-from capsize.campaign.hunt.search import as_stored
+from capsize.campaign.hunt.search import GENERATION_SIZE, as_stored
 from capsize.campaign.hunt.tried import MAX_MISSES, Tried
 from capsize.campaign.testbeds.real_nodes import real_nodes
 from capsize.campaign.trial import Trial
@@ -24,7 +25,6 @@ from capsize.errors import Refused
 from capsize.history import store
 from capsize.nemesis.families import family_of
 from capsize.nemesis.scenario import SCENARIOS, Scenario
-from capsize.nemesis.schedule import Schedule
 from capsize.run.interrupts import EndedEarly
 from capsize.run.plan.planner import plan_for_backend, plan_run
 from capsize.run.plan.requirements import explain_unfair
@@ -35,15 +35,18 @@ def focus_of(system: str = "raft", **given: object) -> Focus:
     nodes, _ = real_nodes(RunConfig(seed=1, system=system, backend="local", options=options, **given), given, Path())
     backend = LocalBackend("test-focus")
     return (
-        Focus(nodes)
+        Focus(ScenarioRuns(nodes))
         if "faults" in given
-        else Focus(nodes, list_outages(nodes, backend), ScenarioRuns.by_default(nodes, backend))
+        else Focus(ScenarioRuns.by_default(nodes, backend), list_outages(nodes, backend))
     )
 
 
 def trials(focus: Focus, number: int, tried: Tried | None = None, generation: int = 0) -> list[Trial]:
-    blank = Trial(0, {}, Schedule((), 0), generation)
-    return [as_stored(focus.refine(replace(blank, seed=n), n, 7, tried or Tried())) for n in range(number)]
+    return [as_stored(focus.choose(n, generation * GENERATION_SIZE + n, 7, tried or Tried())) for n in range(number)]
+
+
+def without_scenarios(focus: Focus) -> Focus:
+    return replace(focus, scenarios=ScenarioRuns(focus.scenarios.nodes))
 
 
 def kinds_of(*trials: Trial) -> Counter[str]:
@@ -69,7 +72,11 @@ def test_five_of_eight_runs_play_generated_scenarios_and_one_those_of_a_default_
 @pytest.mark.slow
 def test_a_hunt_plays_only_the_scenarios_that_are_named_and_work() -> None:
     focus = focus_of(faults=("restart", "second-term"))
-    assert {"register", "kv"} <= set(focus.nodes.choices["workload"]) - {"bank"} == set(focus.nodes.choices["workload"])
+    assert (
+        {"register", "kv"}
+        <= set(focus.scenarios.nodes.choices["workload"]) - {"bank"}
+        == set(focus.scenarios.nodes.choices["workload"])
+    )
     assert set(kinds_of(*trials(focus, 2))) == {"restart", "second-term"}
     (trial,) = trials(focus, 1, Tried(left_out_faults={"restart": "why"}))
     assert trial.schedule.steps[0].optional is False
@@ -77,7 +84,7 @@ def test_a_hunt_plays_only_the_scenarios_that_are_named_and_work() -> None:
     mixed = trials(focus_of(faults=("restart", "kill"), workload="register"), 2)
     assert [set(kinds_of(trial)) for trial in mixed] == [{"kill"}, {"restart"}]
     focus = focus_of(faults=("leader/cut/members/large/plain/leads",))
-    assert (focus.nodes.choices["workload"], min(focus.nodes.choices["nodes"])) == (("large",), 4)
+    assert (focus.scenarios.nodes.choices["workload"], min(focus.scenarios.nodes.choices["nodes"])) == (("large",), 4)
     with pytest.raises(Refused, match="needs the workload large"):
         focus_of(faults=("leader/cut/commands/large/plain/leads",), workload="register,large")
 
@@ -92,9 +99,9 @@ def test_a_worker_loads_a_users_scenario_by_its_name(tmp_path: Path) -> None:
 
 @pytest.mark.slow
 def test_nine_runs_with_faults_meet_every_family_with_few_kinds_each() -> None:
-    focus = replace(focus_of(), scenarios=None)
+    focus = without_scenarios(focus_of())
     first = trials(focus, 9)
-    assert set(map(family_of, kinds_of(*first))) == {"long outages", *map(family_of, focus.nodes.faults)}
+    assert set(map(family_of, kinds_of(*first))) == {"long outages", *map(family_of, focus.scenarios.nodes.faults)}
     for kinds in map(kinds_of, first):
         assert len(kinds) <= 6
         assert kinds.total() >= 2 * len(kinds)
@@ -115,9 +122,9 @@ def test_what_does_not_work_is_left_out_and_tried_again_much_later() -> None:
 @pytest.mark.parametrize("system", long_except(sorted(installed_systems()), ("raft", "nats")))
 def test_a_run_refuses_none_of_these_trials(system: str, tmp_path: Path) -> None:
     focus, backend, path = focus_of(system), LocalBackend("test-focus"), tmp_path / "schedule.json"
-    for trial in (*trials(focus, 3), *trials(replace(focus, scenarios=None), 9)):
+    for trial in (*trials(focus, 3), *trials(without_scenarios(focus), 9)):
         path.write_text(trial.schedule.to_text())
-        plan = plan_for_backend(plan_run(focus.nodes.config(trial, path)), backend)
+        plan = plan_for_backend(plan_run(focus.scenarios.nodes.config(trial, path)), backend)
         assert plan.schedule.steps
         assert not [step for step in plan.schedule.steps if explain_unfair(step.fault, plan.system)]
 
@@ -167,7 +174,7 @@ def test_each_trial_passes_the_plan_of_its_run_and_stops_early_if_its_workload_c
     nodes, _ = real_nodes(RunConfig(seed=1, backend="local"), {}, tmp_path)
     for position in range(3 * len(nodes.choices["workload"])):
         with pytest.raises(EndedEarly):
-            nodes.execute(Focus(nodes).refine(nodes.generate(position), position, 1, Tried()))
+            nodes.execute(Focus(ScenarioRuns(nodes)).choose(position, position, 1, Tried()))
     stops = {plan.config.workload: plan.config.stop_at_anomaly for plan in plans}
     assert set(stops) == set(nodes.choices["workload"])
     assert (stops["register"], stops["bank"], stops["txn-append"]) == (True, False, False)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import json
 import re
 import signal
@@ -16,7 +17,7 @@ import pytest
 from capsize.analysis.coverage_point import CoveragePoint
 from capsize.campaign.finding.sources import read_finding
 from capsize.campaign.hunt.folder import FINDINGS, GENERATION, HUNT, HuntFolder, choose_folder, claim_folder
-from capsize.campaign.hunt.loop import Hunt, Limits
+from capsize.campaign.hunt.session import Hunt, Limits
 from capsize.campaign.hunt.state import HuntState
 from capsize.campaign.hunt.tried import Tried
 from capsize.campaign.testbeds.simulated import simulated_testbed
@@ -37,6 +38,7 @@ from capsize.seed import stream
 
 WORDS = ("kill", "halves", "pause-process", "snapshot", "delay", "ring")
 ASKED = {"system": "table"}
+RUN_NUMBERS = itertools.count()
 
 
 @pytest.fixture(autouse=True)
@@ -59,17 +61,13 @@ class Table(Testbed):
         self.executed: Counter[str] = Counter()
         self.flaky = flaky
         self.stop_after = stop_after
-        self.root: Path | None = None
-        """Where runs leave a folder, if they do."""
+        self.root = Path()
 
     about = "a table"
     faults = WORDS
 
     def command(self, trial: Trial, folder: Path) -> str:
         return f"lay the table as {folder / TRIAL} says"
-
-    def keep(self, trial: Trial, folder: Path, repeat: str) -> None:
-        folder.mkdir(exist_ok=True)
 
     def generate(self, seed: int) -> Trial:
         rng = stream(seed, "table")
@@ -85,16 +83,17 @@ class Table(Testbed):
         kinds = {step.kind for step in trial.schedule.steps}
         broken = {"kill", "halves"} <= kinds and not (self.flaky and number % 3 == 0)
         alarms = ("lost-write", "stale-read") if broken and "pause-process" in kinds else ("lost-write",) * broken
-        evidence = ""
-        if self.root is not None:
-            evidence = f"20261219T{number:06}Z-s{trial.seed}"
-            (self.root / evidence).mkdir()
-            (self.root / evidence / store.RUN).write_text(json.dumps({"padding": "x" * 1000}))
-            store.write_json(self.root / evidence / store.VERDICT, {})
+        evidence = f"20261219T{next(RUN_NUMBERS):06}Z-s{trial.seed}"
+        (self.root / evidence).mkdir()
+        config = {"config": RunConfig(seed=trial.seed, options=trial.options.get("options", {})).to_json()}
+        (self.root / evidence / store.RUN).write_text(json.dumps(config).ljust(1000))
+        (self.root / evidence / store.SCHEDULE).write_text(trial.schedule.to_text())
+        (self.root / evidence / store.VERDICT).write_text("{}")
         return TrialResult(trial, not alarms, alarms, tuple(map(CoveragePoint, sorted(kinds))), 0.1, evidence)
 
 
 def hunt(folder: Path, testbed: Table, **more: object) -> Hunt:
+    testbed.root = folder
     return Hunt(folder, testbed, seed=7, asked=ASKED, **more)  # type: ignore[arg-type]
 
 
@@ -129,9 +128,7 @@ def test_the_crash_of_a_real_server_does_not_hide_behind_another_finding(tmp_pat
             crashes = result.alarms and any(step.kind == "snapshot" for step in trial.schedule.steps)
             return replace(result, alarms=(*result.alarms, "crashed-no-member")) if crashes else result
 
-    table = Crashing()
-    table.root = tmp_path / "hunt"
-    made = hunt(table.root, table)
+    made = hunt(tmp_path, Crashing())
     made.run(Limits(3600, runs=70))
     lost, crash = made.findings
     assert (lost.name, crash.name) == ("lost-write", "crashed-no-member")
@@ -169,12 +166,12 @@ def test_a_finding_names_the_settings_that_it_needs_and_no_other(tmp_path: Path)
 
         def execute(self, trial: Trial) -> TrialResult:
             result = super().execute(trial)
-            return result if "legs" in trial.options["options"] else replace(result, valid=True, alarms=())
+            return result if "legs" in trial.options.get("options", {}) else replace(result, valid=True, alarms=())
 
     made = hunt(tmp_path / "hunt", Laid())
     made.run(Limits(3600, runs=70))
     (finding,) = made.findings
-    assert finding.best.trial.options["options"] == {"legs": "3"}
+    assert finding.best.trial.options["options"] == read_finding(finding.folder).reproducer.settings == {"legs": "3"}
 
 
 def test_runs_that_proved_nothing_are_counted_with_what_the_last_one_lacked(tmp_path: Path) -> None:
@@ -202,6 +199,7 @@ class Rule(Table):
         return replace(result, alarms=("I16", *result.alarms)) if result.alarms else result
 
 
+@pytest.mark.slow
 def test_a_finding_has_the_name_of_the_broken_rule_and_not_its_number(tmp_path: Path) -> None:
     lines: list[str] = []
     made = hunt(tmp_path / "hunt", Rule(), log=lines.append)
@@ -233,7 +231,7 @@ def test_the_last_screen_says_what_is_wrong_how_often_how_small_and_how_to_repea
     made = hunt(tmp_path, Rule())
     text = as_text(made, made.run(Limits(3600, runs=40)), 9.0, "capsize hunt")
     _, found, means, issue, repeat, again = text.splitlines()
-    assert found.startswith("  committed-without-a-majority  reproduces each time · seen in ")
+    assert found.startswith("  committed-without-a-majority  reproduced in 10 of 10 runs · seen in ")
     assert found.endswith("2 faults")
     assert means.strip() == CATALOG["committed-without-a-majority"].meaning
     folder = tmp_path / FINDINGS / "committed-without-a-majority"
@@ -261,7 +259,6 @@ def test_a_finding_says_which_nodes_did_what_in_its_smallest_run(tmp_path: Path)
             return replace(result, alarms=("I26",))
 
     testbed = Refusing()
-    testbed.root = tmp_path
     made = hunt(tmp_path, testbed)
     made.run(Limits(3600, runs=40))
     (finding,) = made.findings
@@ -283,7 +280,6 @@ def test_the_issue_of_a_finding_has_the_proof_of_its_run(tmp_path: Path) -> None
 
 def test_a_hunt_that_ended_early_says_that_fewer_faults_may_be_enough(tmp_path: Path) -> None:
     testbed = Table()
-    testbed.root = tmp_path
     made = hunt(tmp_path, testbed)
     ended = run_until_first_finding(made)
     assert as_text(made, ended, 9.0, "capsize hunt").splitlines()[1].endswith(" · not fully minimized")
@@ -303,20 +299,9 @@ def test_an_ignored_finding_hides_no_other(tmp_path: Path) -> None:
     assert made.exit_code == 0
 
 
-class Stored(Table):
-    """Its runs have the files from which a finding is made."""
-
-    def execute(self, trial: Trial) -> TrialResult:
-        result = super().execute(trial)
-        (self.root / result.evidence / store.RUN).write_text(json.dumps({"config": RunConfig(seed=1).to_json()}))
-        (self.root / result.evidence / store.SCHEDULE).write_text(trial.schedule.to_text())
-        return result
-
-
 @pytest.mark.slow
 def test_the_terminal_the_issue_and_the_file_give_the_same_rate(tmp_path: Path) -> None:
-    testbed = Stored(flaky=True)
-    testbed.root = tmp_path
+    testbed = Table(flaky=True)
     made = hunt(tmp_path, testbed)
     run_until_first_finding(made)
     (finding,) = made.findings
@@ -332,8 +317,7 @@ def test_the_terminal_the_issue_and_the_file_give_the_same_rate(tmp_path: Path) 
 
 @pytest.mark.slow
 def test_a_finding_of_a_hunt_is_one_that_replay_takes(tmp_path: Path) -> None:
-    testbed = Stored()
-    testbed.root = tmp_path
+    testbed = Table()
     hunt(tmp_path, testbed).run(Limits(3600, runs=70))
     folder = tmp_path / FINDINGS / "lost-write"
     finding = read_finding(folder)
@@ -344,7 +328,6 @@ def test_a_finding_of_a_hunt_is_one_that_replay_takes(tmp_path: Path) -> None:
 
 def test_a_finding_counts_each_repetition_as_soon_as_it_ended(tmp_path: Path) -> None:
     testbed = Table(flaky=True, stop_after=1 << 30)
-    testbed.root = tmp_path / "hunt"
     made = hunt(tmp_path / "hunt", testbed)
     run_until_first_finding(made)
     (finding,) = made.findings
@@ -368,7 +351,6 @@ def test_what_a_busy_machine_can_cause_counts_only_if_it_comes_back(tmp_path: Pa
             return replace(result, alarms=("did-not-recover",))
 
     testbed = Slow()
-    testbed.root = tmp_path / "hunt"
     made = hunt(tmp_path / "hunt", testbed)
     made.run(Limits(3600, runs=40))
     assert [finding.name for finding in made.findings] == ["did-not-recover"]
@@ -386,7 +368,6 @@ def test_what_a_busy_machine_can_cause_counts_only_if_it_comes_back(tmp_path: Pa
 )
 def test_a_stall_does_not_hide_a_certain_anomaly_of_its_runs(tmp_path: Path, first, later, counts) -> None:
     testbed = Table()
-    testbed.root = tmp_path / "hunt"
     made = hunt(tmp_path / "hunt", testbed)
     result = testbed.execute(testbed.generate(1))
     for number, others in enumerate((first, later)):
@@ -404,7 +385,6 @@ def test_a_stall_does_not_hide_a_certain_anomaly_of_its_runs(tmp_path: Path, fir
 )
 def test_a_hunt_with_an_unconfirmed_stall_is_unknown(tmp_path: Path, changes, first_word) -> None:
     testbed = Table()
-    testbed.root = tmp_path / "hunt"
     made = hunt(tmp_path / "hunt", testbed)
     result = replace(testbed.execute(testbed.generate(1)), **{"alarms": (), **changes})
     made.state.learned_runs, made.state.verdicts["true"] = 10, 9
@@ -447,7 +427,7 @@ def test_a_hunt_that_was_killed_goes_on_as_if_nothing_had_happened(tmp_path: Pat
     assert first.executed + second.executed == table.executed
     assert again.runs == whole.runs == 70
     assert list(again.search.lines()) == list(whole.search.lines())
-    assert [finding.best for finding in again.findings] == [finding.best for finding in whole.findings]
+    assert [each.best.trial for each in again.findings] == [each.best.trial for each in whole.findings]
 
 
 @pytest.mark.slow
@@ -463,7 +443,6 @@ def test_a_finding_that_did_not_come_to_the_disk_is_found_again(tmp_path: Path) 
 @pytest.mark.slow
 def test_old_runs_that_found_nothing_go_first_and_evidence_never(tmp_path: Path) -> None:
     testbed = Table()
-    testbed.root = tmp_path
     made = hunt(tmp_path, testbed)
     made.run(Limits(3600, runs=70, disk_bytes=10_000))
     kept = {path.parent.name for path in tmp_path.glob(f"*/{store.RUN}")}
@@ -485,7 +464,6 @@ def test_the_first_run_with_a_further_anomaly_is_kept(tmp_path):
             return result
 
     testbed = Further()
-    testbed.root = tmp_path
     made = hunt(tmp_path, testbed)
     made.run(Limits(3600, runs=40, disk_bytes=1))
     hunt(tmp_path, testbed).run(Limits(3600, runs=45, disk_bytes=1))
@@ -498,7 +476,6 @@ def test_the_first_run_with_a_further_anomaly_is_kept(tmp_path):
 def test_a_full_disk_keeps_the_latest_run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("capsize.campaign.hunt.folder.FREE_BYTES", 1 << 60)
     testbed = Table()
-    testbed.root = tmp_path
     hunt(tmp_path, testbed, ignore=["lost-write"]).run(Limits(3600, runs=9))
     assert len([*tmp_path.glob(f"*/{store.RUN}")]) == 1
 
@@ -551,7 +528,7 @@ def test_a_hunt_that_never_ran_a_trial_does_not_wait(tmp_path: Path, pauses: lis
 def test_a_hunt_outlasts_a_disk_that_is_full_for_a_while(
     tmp_path: Path, pauses: list[float], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("capsize.campaign.hunt.loop.SAVE_EVERY_S", -1.0)
+    monkeypatch.setattr("capsize.campaign.hunt.session.SAVE_EVERY_S", -1.0)
     write = store.write_json
 
     def full(path: Path, data: dict[str, Any]) -> None:
@@ -578,7 +555,9 @@ def test_a_hunt_that_cannot_go_on_still_prints_what_it_found(
             self.found = bool(result.alarms)
             return result
 
-    monkeypatch.setattr("capsize.cli.commands.hunt._real", lambda *_: (Dying(), "a table"))
+    table = Dying()
+    table.root = tmp_path / "hunt-raft"
+    monkeypatch.setattr("capsize.cli.commands.hunt._real", lambda *_: (table, "a table"))
     assert invoke(["hunt", "--store", str(tmp_path), "--seed", "7"]) == 1
     first, found, *_ = capsys.readouterr().out.splitlines()
     assert first.startswith("FOUND ")
@@ -631,6 +610,8 @@ def test_the_same_question_goes_on_and_another_one_begins_anew(tmp_path: Path) -
     assert folder(ASKED, 20) == "hunt-table"
     assert folder(ASKED, 9) == "hunt-table-2"
     assert folder({"system": "chair"}, 20) == "hunt-table-2"
+    store.write_json(tmp_path / "hunt-table" / "hunt.json", data | {"owner": "", "version": 1})
+    assert folder(ASKED, 20) == "hunt-table-2"
 
 
 def test_hunts_that_start_at_the_same_moment_get_different_folders(tmp_path: Path) -> None:
@@ -693,7 +674,7 @@ def test_a_run_that_outlasts_the_time_limit_is_cut_short(tmp_path: Path, monkeyp
                     raise EndedEarly(f"interrupted by {interruption.by}")
             return super().execute(trial)
 
-    monkeypatch.setattr("capsize.campaign.hunt.loop.OVERTIME_S", 0.1)
+    monkeypatch.setattr("capsize.campaign.hunt.session.OVERTIME_S", 0.1)
     made = hunt(tmp_path, Stalled())
     assert made.run(Limits(0.2)) == "time limit reached"
     assert (made.runs, made.state.failed) == (0, 0)

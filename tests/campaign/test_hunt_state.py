@@ -1,4 +1,4 @@
-"""hunt.json keeps its format, and hunts of older versions continue."""
+"""hunt.json keeps its format."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from capsize.campaign.hunt.tried import Tried
 from capsize.history import store
 
 STORED = {
-    "version": 1,
+    "version": 2,
     "seed": 7,
     "asked": {"nodes": 3},
     "about": "raft",
@@ -42,12 +42,11 @@ def test_the_state_is_written_as_it_was_read() -> None:
     assert HuntState.from_json(STORED).to_json() == STORED
 
 
-def test_a_hunt_continues_from_a_file_that_lacks_newer_keys(tmp_path: Path) -> None:
-    older = {key: value for key, value in STORED.items() if key not in ("fruitless", "faults", "missing", "tried")}
-    store.write_json(tmp_path / HUNT, older)
+def test_a_hunt_continues_with_the_command_line_of_the_new_session(tmp_path: Path) -> None:
+    store.write_json(tmp_path / HUNT, STORED)
     state = HuntFolder(tmp_path).read_state(new_state())
     assert state is not None
-    assert (state.seed, state.learned_runs, state.faults) == (7, 32, ("halves",))
+    assert (state.seed, state.learned_runs, state.faults) == (7, 32, ("kill",))
     assert (state.argv, state.owner) == (("capsize", "hunt", "-q"), "this process")
 
 

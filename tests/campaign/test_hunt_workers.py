@@ -5,13 +5,12 @@ from __future__ import annotations
 from collections.abc import Collection
 from concurrent.futures import Future
 from pathlib import Path
-from types import SimpleNamespace
 
 import pytest
 
 from capsize.analysis.coverage_point import CoveragePoint
 from capsize.campaign.hunt.folder import HuntFolder
-from capsize.campaign.hunt.loop import Hunt, Limits
+from capsize.campaign.hunt.session import Hunt, Limits
 from capsize.campaign.hunt.state import HuntState
 from capsize.campaign.hunt.tried import Tried
 from capsize.campaign.testbeds.testbed import Testbed
@@ -49,20 +48,19 @@ class Crowd:
         self.size, self.index = size, index
         self.running: list[tuple[Future[TrialResult], Sound, Trial]] = []
         self.busy: list[int] = []
-        monkeypatch.setattr("capsize.campaign.hunt.loop.wait", self.wait)
+        monkeypatch.setattr("capsize.suite.loop.wait", self.wait)
 
     def submit(self, task: Sound, trial: Trial) -> Future[TrialResult]:
         self.running.append((Future(), task, trial))
         return self.running[-1][0]
 
-    def wait(self, futures: Collection[object], **_: object) -> SimpleNamespace:
+    def wait(self, futures: Collection[object], *_: object) -> None:
         self.busy.append(len(futures))
         future, task, trial = self.running.pop(self.index)
         try:
             future.set_result(task.execute(trial))
         except BackendError as error:
             future.set_exception(error)
-        return SimpleNamespace(done=[future])
 
 
 def hunt(folder: Path, testbed: Sound) -> Hunt:

@@ -15,8 +15,8 @@ from pathlib import Path
 import pytest
 
 from capsize.campaign.batches import Groups
-from capsize.campaign.hunt.loop import Hunt, Limits
 from capsize.campaign.hunt.never_succeeded import MIN_RUNS, NeverSucceeded
+from capsize.campaign.hunt.session import Hunt, Limits
 from capsize.campaign.testbeds.fingerprint import GONE, fingerprint_of, why_gone
 from capsize.campaign.testbeds.simulated import close, simulated_testbed
 from capsize.campaign.trial import Trial, TrialResult

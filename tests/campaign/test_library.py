@@ -8,15 +8,15 @@ from typing import Any
 
 import pytest
 
-from capsize.campaign.hunt.loop import Hunt, Limits
-from capsize.campaign.testbeds import library
+from capsize.campaign.hunt.session import Hunt, Limits
 from capsize.campaign.testbeds.library import WithLibrary, simulated_library, with_library
 from capsize.campaign.testbeds.real_nodes import RealNodes
 from capsize.campaign.testbeds.testbed import Testbed
-from capsize.campaign.trial import LibraryTrial, Trial, TrialResult
+from capsize.campaign.trial import Trial, TrialResult
 from capsize.cli import invoke
 from capsize.config import RunConfig
 from capsize.errors import UsageError
+from capsize.history import store
 from capsize.nemesis.schedule import Schedule
 
 SYSTEM = "fake_cluster:FakeWithLibrary"
@@ -33,17 +33,20 @@ class Stale(Testbed):
     about = "real nodes"
     faults = ("kill",)
 
+    def __init__(self, root: Path) -> None:
+        self.root = root
+
     def generate(self, seed: int) -> Trial:
         return Trial(seed, {"workload": "kv"}, Schedule((), seed))
 
     def execute(self, trial: Trial) -> TrialResult:
-        return TrialResult(trial, False, ("lost-write",), evidence=f"run-{trial.name}")
+        (run := self.root / f"run-{trial.name}").mkdir(exist_ok=True)
+        store.write_json(run / store.RUN, {"config": RunConfig(seed=trial.seed).to_json()})
+        store.write_text(run / store.SCHEDULE, trial.schedule.to_text())
+        return TrialResult(trial, False, ("lost-write",), evidence=run.name)
 
     def command(self, trial: Trial, folder: Path) -> str:
         return "capsize run"
-
-    def keep(self, trial: Trial, folder: Path, repeat: str) -> None:
-        raise AssertionError("each run has its folder")
 
 
 @pytest.mark.slow
@@ -51,14 +54,14 @@ class Stale(Testbed):
 def test_findings_of_the_library_stand_beside_those_of_the_nodes(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(library, "BATCH_SIZE", 6)
-    real: Any = Stale()
+    monkeypatch.setattr("capsize.campaign.hunt.search.BATCH_SIZE", 6)
+    real: Any = Stale(tmp_path / "hunt")
     testbed = WithLibrary(real, simulated_library(SYSTEM, {"depth": "2"}, faults=["power-loss"], nodes=3))
     hunt = Hunt(tmp_path / "hunt", testbed, seed=7, asked={})
     hunt.run(Limits(3600, runs=6))
     names = sorted(finding.folder.name for finding in hunt.confirmed)
     assert names == ["library-lost-write", "library-stale-read", "lost-write"]
-    _, found = sorted((each for each in hunt.confirmed if each.exact), key=lambda each: each.folder.name)
+    _, found = sorted((each for each in hunt.confirmed if each.finding.exact), key=lambda each: each.folder.name)
     assert hunt.triage.command(found) == f"capsize simulate --system {SYSTEM} --trial {found.folder / 'trial.json'}"
     assert (tmp_path / "hunt" / "library-stale-read" / "report.html").exists()
     again = Hunt(tmp_path / "hunt", testbed, seed=7, asked={})
@@ -82,8 +85,6 @@ def test_named_faults_hold_for_the_library_too() -> None:
     assert isinstance(made, WithLibrary)
     assert made.library.words == ("kill",)
     assert made.library.fixed == {"mistake": "no-sync"}
-    drawn = [made.generate(seed) for seed in range(40)]
-    assert 4 < sum(isinstance(trial, LibraryTrial) for trial in drawn) < 20
 
 
 def test_a_system_without_a_library_is_refused() -> None:

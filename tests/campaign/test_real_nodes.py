@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from capsize.api.run_config import run_config
-from capsize.campaign.hunt.loop import Hunt, Limits
+from capsize.campaign.hunt.session import Hunt, Limits
 from capsize.campaign.matrix import matrix
 from capsize.campaign.testbeds.alarms import anomaly_names, why_unknown
 from capsize.campaign.testbeds.coverage_points import situations

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from capsize.analysis.scenario_results import Outcome, ScenarioResult, Unplayed
+from capsize.campaign.hunt.deck import Slot
 from capsize.campaign.hunt.focus import Focus
 from capsize.campaign.hunt.generated_plays import MAX_FUTILE_PLAYS
 from capsize.campaign.hunt.scenario_runs import ScenarioRuns
@@ -21,12 +22,10 @@ from capsize.config import RunConfig
 from capsize.nemesis.part_coverage import MAX_TRIES
 from capsize.nemesis.parts import Combination
 from capsize.nemesis.scenario import Scenario, built_in_scenario
-from capsize.nemesis.schedule import Schedule
 from capsize.run.plan.planner import explain_unplayable, plan_run
 
 pytestmark = pytest.mark.slow
 NAME = "follower/killed/commands/few/plain/leads"
-BLANK = Trial(1, {}, Schedule((), 0))
 
 
 @cache
@@ -63,7 +62,7 @@ def test_the_possible_scenarios_are_those_that_the_planner_allows_one_by_one() -
 def test_runs_side_by_side_play_different_scenarios_that_suit_their_clusters() -> None:
     runs, tried, running = runs_of("kv,large"), Tried(), []
     for number in range(6):
-        running.append(runs.play_generated(BLANK, number, 7, tried, running))
+        running.append(runs.play_generated(Slot(1, number, 7), tried, running))
     names = [name for trial in running for name in names_of(trial)]
     assert len(set(names)) == len(names)
     assert {"large", "members"} <= {value for name in names for value in Combination.parse(name)}
@@ -71,14 +70,14 @@ def test_runs_side_by_side_play_different_scenarios_that_suit_their_clusters() -
         for parts in map(Combination.parse, names_of(trial)):
             assert parts.suits(trial.options["nodes"])
             assert parts.size != "large" or trial.options["workload"] == "large"
-    assert not set(names_of(running[0])) & set(names_of(runs.play_generated(BLANK, 0, 7, tried, running[:1])))
+    assert not set(names_of(running[0])) & set(names_of(runs.play_generated(Slot(1, 0, 7), tried, running[:1])))
 
 
 @pytest.mark.parametrize(("hint", "snapshot_every"), [("is_hidden", "10000"), ("wants_snapshots", "10")])
 def test_a_missed_scenario_comes_again_on_a_new_cluster_with_other_options(hint: str, snapshot_every: str) -> None:
     missed = ScenarioResult(NAME, Outcome.MISSED, **{hint: True})
     for number in (1, 3, 5):
-        trial = runs_of().play_generated(BLANK, number, 7, after(missed), ())
+        trial = runs_of().play_generated(Slot(1, number, 7), after(missed), ())
         assert names_of(trial)[0] == NAME
         assert trial.options.get("options", {}).get("snapshot_every", "10000") == snapshot_every
     assert not after(*[missed] * MAX_TRIES).generated.repeats(())
@@ -89,7 +88,7 @@ def test_a_scenario_that_missed_for_another_reason_comes_again_once_all_its_valu
     others = ("follower/cut/commands/few/plain/leads", "leader/killed/commands/few/plain/leads")
     reached = [ScenarioResult(name, Outcome.PASSED, is_reached=True) for name in others]
     assert not after(missed, reached[0]).generated.repeats(())
-    assert NAME in names_of(runs_of().play_generated(BLANK, 0, 7, after(missed, *reached), ()))
+    assert NAME in names_of(runs_of().play_generated(Slot(1, 0, 7), after(missed, *reached), ()))
 
 
 @pytest.mark.parametrize(
@@ -108,8 +107,8 @@ def test_only_a_reached_scenario_covers_and_one_that_was_not_played_stays_open(r
 
 
 def test_a_hunt_turns_to_faults_if_all_generated_scenarios_are_missed() -> None:
-    focus, missed = Focus(runs_of().nodes, (), runs_of()), [ScenarioResult(NAME, Outcome.MISSED)] * MAX_FUTILE_PLAYS
+    focus, missed = Focus(runs_of()), [ScenarioResult(NAME, Outcome.MISSED)] * MAX_FUTILE_PLAYS
     for results, plays_scenarios in ((missed[1:], True), (missed, False)):
-        steps = focus.refine(BLANK, 0, 7, after(*results)).schedule.steps
+        steps = focus.choose(1, 0, 7, after(*results)).schedule.steps
         assert any(isinstance(step.fault, Scenario) for step in steps) == plays_scenarios
     assert "never reached: follower, killed" in after(*missed).generated.summary()

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import json
-import random
 from dataclasses import replace
 from pathlib import Path
 
 from capsize.analysis.coverage_point import CoveragePoint
 from capsize.campaign.hunt.search import GENERATION_SIZE, Search, as_stored
+from capsize.campaign.testbeds.library import WithLibrary
 from capsize.campaign.testbeds.testbed import Testbed
-from capsize.campaign.trial import Trial, TrialResult
+from capsize.campaign.trial import LibraryTrial, Trial, TrialResult
 from capsize.nemesis.faults import FAULTS
 from capsize.nemesis.schedule import Schedule, Step
 from capsize.nemesis.trigger import trigger_from_json
@@ -38,6 +38,10 @@ class Table(Testbed):
         return TrialResult(trial, True, (), tuple(map(CoveragePoint, situations)), 0.5)
 
 
+def generation(search, number):
+    return [search.trial(number * GENERATION_SIZE + index) for index in range(GENERATION_SIZE)]
+
+
 def test_a_trial_and_its_result_survive_json() -> None:
     trial = Table().generate(5)
     result = TrialResult(trial, "unknown", ("I7",), (CoveragePoint("a leader fell"),), 1.25, "hunts/1")
@@ -55,41 +59,31 @@ def test_a_drawn_trial_has_the_name_that_it_has_after_an_interruption() -> None:
             until = replace(trigger_from_json({"leader": "any"}), delay_ms=1377)  # written as 1377, read as 1377.0
             return replace(trial, schedule=Schedule((replace(trial.schedule.steps[0], until=until),), seed))
 
-    for trial in map(as_stored, Search(7, WaitsForALeader()).generation(0)):
+    for trial in map(as_stored, generation(Search(7, WaitsForALeader()), 0)):
         assert Trial.from_json(json.loads(json.dumps(trial.to_json()))).name == trial.name
 
 
-def test_the_generation_of_a_trial_changes_neither_its_name_nor_its_run() -> None:
-    trial = Table().generate(5)
-    later = Trial(trial.seed, trial.options, trial.schedule, 3)
-    assert later == trial
-    assert later.name == trial.name
-    assert Trial(trial.seed + 1, trial.options, trial.schedule).name != trial.name
+def test_a_trial_follows_from_the_seed_and_its_position() -> None:
+    trials = generation(Search(7, Table()), 1)
+    assert len({trial.name for trial in trials}) == GENERATION_SIZE
+    assert trials[5] == Search(7, Table()).trial(GENERATION_SIZE + 5) != Search(8, Table()).trial(GENERATION_SIZE + 5)
 
 
-def test_the_order_in_which_results_come_changes_nothing() -> None:
-    table, rng = Table(), random.Random(1)
-    first, second = Search(7, table), Search(7, table)
-    for number in range(3):
-        trials = first.generation(number)
-        assert len({trial.name for trial in trials}) == GENERATION_SIZE
-        assert trials == second.generation(number)
-        results = [table.execute(trial) for trial in trials]
-        first.learn(results)
-        rng.shuffle(results)
-        second.learn(results)
-    assert list(first.lines()) == list(second.lines())
+def test_the_library_gets_its_share_and_the_other_trials_are_numbered_without_gaps() -> None:
+    search = Search(7, WithLibrary(Table(), None))
+    trials = [search.trial(position, lambda seed, number: number) for position in range(100)]
+    assert [trial for trial in trials if not isinstance(trial, LibraryTrial)] == list(range(70))
 
 
 def test_an_interrupted_hunt_goes_on_as_if_nothing_had_happened() -> None:
     table = Table()
     whole, interrupted = Search(7, table), Search(7, table)
     for search in (whole, interrupted):
-        search.learn([table.execute(trial) for trial in search.generation(0)])
+        search.learn([table.execute(trial) for trial in generation(search, 0)])
     resumed = Search(7, table)
     resumed.restore(list(interrupted.lines()))
     assert resumed.learned == 1
-    assert resumed.generation(1) == whole.generation(1)
+    assert generation(resumed, 1) == generation(whole, 1)
     for search in (whole, resumed):
-        search.learn([table.execute(trial) for trial in search.generation(1)])
+        search.learn([table.execute(trial) for trial in generation(search, 1)])
     assert list(resumed.lines()) == list(whole.lines())

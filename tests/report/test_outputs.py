@@ -14,9 +14,8 @@ import pytest
 from jsonschema import Draft202012Validator
 
 from capsize.campaign.bisect import Bisected, Tally
-from capsize.campaign.hunt import finding as hunted
 from capsize.campaign.testbeds.simulated import simulated_testbed
-from capsize.campaign.trial import TrialResult, read_trial
+from capsize.campaign.trial import read_trial
 from capsize.cli import invoke
 from capsize.cli.commands import campaign
 from capsize.cli.commands.bisect import as_data
@@ -163,13 +162,10 @@ def test_a_finding_of_the_simulator_is_kept_as_the_schema_says(
     testbed = simulated_testbed("raft", nodes=3, operations=40)
     drawn = testbed.generate(3)
     trial = replace(drawn, schedule=Schedule(drawn.schedule.steps[:2], 3))
-    finding = hunted.HuntFinding(tmp_path / "findings" / "stale-read", TrialResult(trial, False, ("stale-read",)))
-    finding.folder.mkdir(parents=True)
-    finding.write()
-    assert json.loads((finding.folder / "trial.json").read_text())["version"] == 3
-    assert read_trial(finding.folder / "trial.json") == trial
     folder = tmp_path / "run"
-    testbed.keep(trial, folder, testbed.command(trial, finding.folder))
+    testbed.keep(trial, folder, testbed.command(trial, folder))
+    assert json.loads((folder / "trial.json").read_text())["version"] == 3
+    assert read_trial(folder / "trial.json") == trial
     run = json.loads((folder / "run.json").read_text())
     held(run, "run.json")
     held(json.loads((folder / "verdict.json").read_text()), "verdict")

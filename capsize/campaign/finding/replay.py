@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import itertools
 import time
-from collections.abc import Callable, Collection, Generator, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from pathlib import Path
@@ -22,11 +22,12 @@ from capsize.campaign.finding.sources import schedule_of
 from capsize.campaign.finding.time_limit import time_limit
 from capsize.campaign.testbeds.simulated import close_drivers
 from capsize.campaign.trial import TrialResult
-from capsize.campaign.workers import Workers, in_order
+from capsize.campaign.workers import Workers
 from capsize.credentials import note_options, refuse_masked
 from capsize.history import store
 from capsize.history.cluster.crash_points import KnownPoints
 from capsize.run.interrupts import EndedEarly, Interruption
+from capsize.suite.in_order import play_in_order
 from capsize.text.formatting import count
 from capsize.text.progress_lines import warning
 
@@ -117,14 +118,13 @@ class _Session:
         replay = self.replay
         reproducers = (replay.next_reproducer() for _ in itertools.count())
         guilty = () if replay.finding.shown_in is None else (replay.finding.shown_in,)
-        outcomes = repeat(replay.finding, reproducers, self.root, RUNS, self.workers, self.interruption, guilty=guilty)
-        with contextlib.closing(outcomes):
-            for outcome in outcomes:
-                self._recall(outcome.fingerprint)
-                self._add(outcome)
-                self.log(describe_run(replay, outcome, self.shown_runs))
-                if replay.is_settled:
-                    return
+        repeat(replay.finding, reproducers, self.root, RUNS, self._take, self.workers, self.interruption, guilty=guilty)
+
+    def _take(self, outcome: Outcome) -> bool:
+        self._recall(outcome.fingerprint)
+        self._add(outcome)
+        self.log(describe_run(self.replay, outcome, self.shown_runs))
+        return self.replay.is_settled
 
     def run_simulated(self, reproducer: SimulatedReproducer) -> None:
         replay, finding, testbed = self.replay, self.replay.finding, reproducer.testbed(self.root, RUNS)
@@ -188,26 +188,24 @@ def repeat(
     reproducers: Iterable[RealReproducer],
     root: Path,
     name: str,
+    take: Callable[[Outcome], bool],
     workers: Workers,
     interruption: Interruption,
     *,
     guilty: Collection[str] = (),
-) -> Generator[Outcome, None, None]:
-    """Yield the outcomes of runs on real nodes, in the order of their starts.
+) -> None:
+    """Hand the outcomes of runs on real nodes to `take`, by the rules of `play_in_order`.
 
     `reproducers` may differ from the finding's own in their faults and their length. Any failure of a
     `guilty` scenario counts as the finding's bug.
-    After the interruption, yield those of the runs that it has cut short, and then raise EndedEarly.
     """
     reproducer = finding.reproducer
     assert isinstance(reproducer, RealReproducer)
     testbed = replace(reproducer.testbed(root, name), returns_cut_runs=True)
-    trials = (
-        replace(each.trial, options={"time_limit_s": each.config.time_limit_s})
-        for each in itertools.takewhile(lambda _: not interruption.by, reproducers)
-    )
-    with contextlib.closing(in_order(workers, testbed, trials)) as futures:
-        for _, future in futures:
-            outcome = observe(finding.anomaly, future.result(), root / name, symptoms=finding.symptoms, guilty=guilty)
-            yield weigh(outcome, finding)
-    raise EndedEarly(f"interrupted by {interruption.by}")
+    trials = (replace(each.trial, options={"time_limit_s": each.config.time_limit_s}) for each in reproducers)
+
+    def take_result(result: TrialResult) -> bool:
+        outcome = observe(finding.anomaly, result, root / name, symptoms=finding.symptoms, guilty=guilty)
+        return take(weigh(outcome, finding))
+
+    play_in_order(testbed, trials, take_result, workers, interruption)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
+from capsize.campaign.hunt.deck import Slot
 from capsize.campaign.hunt.rhythm import Rhythm
 from capsize.history.cluster.crash_points import KnownPoints, operation_of
 from capsize.history.cluster.fault_table import fault_facts
@@ -30,14 +31,14 @@ def crash_rhythm(known: KnownPoints) -> Rhythm:
     return replace(CRASH_RHYTHM, calm_s=CALM_S) if has_frequent else CRASH_RHYTHM
 
 
-def crash_run_faults(faults: Sequence[str], known: KnownPoints, number: int, seed: int) -> list[str]:
-    """Return the faults of the hunt's run `number` at crash points. Runs side by side aim at different points."""
+def crash_run_faults(faults: Sequence[str], known: KnownPoints, slot: Slot) -> list[str]:
+    """Return the faults of a trial at crash points. Trials side by side aim at different points."""
     crashes = [name for name in CRASHES if name in faults]
-    chosen = [crashes[number % len(crashes)]]
-    chosen += [name for name in OPENERS[number % len(OPENERS)] if name in faults][:1]
+    chosen = [crashes[slot.number % len(crashes)]]
+    chosen += [name for name in OPENERS[slot.number % len(OPENERS)] if name in faults][:1]
     causes = [cause for cause in map(known.cause_of, known.untried) if cause in faults and cause not in CRASHES]
     if causes := [cause for cause in causes if cause and fault_facts(cause).layer in CAUSING_LAYERS]:
-        chosen.append(stream(seed, "cause", number).choice(causes))
+        chosen.append(stream(slot.hunt_seed, "cause", slot.number).choice(causes))
     if "snapshot" in faults:
         chosen.append("snapshot")
     return list(dict.fromkeys(chosen))

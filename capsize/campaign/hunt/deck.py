@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
+from dataclasses import dataclass, replace
 from typing import TypeVar
 
 from capsize.seed import stream
@@ -10,22 +11,33 @@ from capsize.seed import stream
 T = TypeVar("T")
 
 
-def deal(cards: Sequence[T], position: int, seed: int, deck: str) -> T:
-    """Return the card at `position` of a deck that is shuffled anew whenever it is used up.
+@dataclass(frozen=True, slots=True)
+class Slot:
+    """The place of a trial in a hunt: its own seed, and its number among the trials that use the same decks."""
 
-    >>> sorted(deal("abc", position, 7, "letters") for position in range(3, 6))
-    ['a', 'b', 'c']
-    """
-    rounds, index = divmod(position, len(cards))
-    return stream(seed, "deck", deck, rounds).sample(cards, len(cards))[index]
+    seed: int
+    number: int
+    hunt_seed: int
+
+    def at(self, number: int) -> Slot:
+        """Return the slot with another number, for a deck that not every trial uses."""
+        return replace(self, number=number)
+
+    def deal(self, cards: Sequence[T], deck: str) -> T:
+        """Return its card of a deck that is shuffled anew whenever it is used up.
+
+        >>> sorted(Slot(1, number, 7).deal("abc", "letters") for number in range(3, 6))
+        ['a', 'b', 'c']
+        """
+        rounds, index = divmod(self.number, len(cards))
+        return stream(self.hunt_seed, "deck", deck, rounds).sample(cards, len(cards))[index]
+
+    def deal_workload(self, workloads: Sequence[str]) -> str:
+        """Every second trial has the first workload: many others build on its operations, and show less of them."""
+        first, *others = workloads
+        return self.at(self.number // 2).deal(others, "workload") if others and self.number % 2 else first
 
 
 def without(names: Sequence[str], left_out: Collection[str]) -> tuple[str, ...]:
     """Return the names that are not left out; all of them if none would remain."""
     return tuple(name for name in names if name not in left_out) or tuple(names)
-
-
-def deal_workload(workloads: Sequence[str], position: int, seed: int) -> str:
-    """Every second run has the first workload: many others are built on its operations, and show less of them."""
-    first, *others = workloads
-    return deal(others, position // 2, seed, "workload") if others and position % 2 else first

@@ -20,7 +20,8 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from capsize.campaign.hunt.finding import FILE, HuntFinding
+from capsize.campaign.finding.file import FILE
+from capsize.campaign.hunt.finding import HuntFinding
 from capsize.campaign.hunt.state import VERSION, HuntState
 from capsize.campaign.testbeds.testbed import SCHEDULES
 from capsize.campaign.trial import TrialResult
@@ -48,16 +49,12 @@ class HuntFolder:
             (path / FINDINGS).mkdir(parents=True, exist_ok=True)
 
     def read_state(self, new: HuntState) -> HuntState | None:
-        """Return the state of an earlier session, with the command line and owner of `new`; None if there was none.
-
-        `new` also supplies the keys that an older capsize did not write.
-        """
+        """Return the state of an earlier session, with the command line and owner of `new`; None if there was none."""
         path = self.path / HUNT
-        stored = store.read_json(path) if path.exists() else {}
-        stored = with_secrets(stored)
+        stored = with_secrets(store.read_json(path) if path.exists() else {})
         if "seed" not in stored:  # the folder was only claimed
             return None
-        return replace(HuntState.from_json(new.to_json() | stored), argv=new.argv, owner=new.owner)
+        return replace(HuntState.from_json(stored), argv=new.argv, owner=new.owner)
 
     def write_state(self, state: HuntState) -> None:
         """Write hunt.json."""
@@ -71,15 +68,16 @@ class HuntFolder:
         """Write learned.jsonl."""
         store.write_text(self.path / LEARNED, "\n".join(lines) + "\n")
 
-    def read_results(self, generation: int) -> list[TrialResult]:
-        """Return the stored results of this generation and later ones."""
-        results: list[TrialResult] = []
+    def read_results(self, start: int) -> dict[int, TrialResult]:
+        """Return the stored results by their position in the hunt, from this one on."""
+        results: dict[int, TrialResult] = {}
         for line in self._read_lines(GENERATION):
             with contextlib.suppress(ValueError, KeyError):  # the last line may be incomplete
-                results.append(TrialResult.from_json(json.loads(line)))
-        return [result for result in results if result.trial.generation >= generation]
+                if (data := json.loads(line))["position"] >= start:
+                    results[data["position"]] = TrialResult.from_json(data)
+        return results
 
-    def append_results(self, results: Iterable[TrialResult]) -> None:
+    def append_results(self, results: Mapping[int, TrialResult]) -> None:
         """Add results, and sync them."""
         path = self.path / GENERATION
         with store.store_errors(path, "write a result"), path.open("a", encoding="utf-8") as file:
@@ -87,7 +85,7 @@ class HuntFolder:
             file.flush()
             os.fsync(file.fileno())
 
-    def replace_results(self, results: Collection[TrialResult]) -> None:
+    def replace_results(self, results: Mapping[int, TrialResult]) -> None:
         """Keep only these results: a generation has finished, or the last line may be incomplete."""
         if results:
             store.write_text(self.path / GENERATION, _as_lines(results))
@@ -192,13 +190,13 @@ def choose_folder(root: Path, name: str, asked: Mapping[str, Any], seconds: floa
         owner = ProcessIdentity.parse(str(stored.get("owner", "")))
         busy = owner is not None and owner.alive()
         ended = stored["seconds"] >= seconds or (runs is not None and stored["runs"] >= runs)
-        if _comparable(stored["asked"]) == asked and not busy and not ended:
+        if stored.get("version") == VERSION and _comparable(stored["asked"]) == asked and not busy and not ended:
             return folder
     raise StoreError(f"{root}: there are already a thousand hunts named {name}; choose another --name")
 
 
 def _comparable(asked: Any) -> Any:
-    """Return the options of a hunt without credentials, of which each release has stored another part."""
+    """Return the options of a hunt without credentials, which are not stored."""
     if isinstance(asked, Mapping):
         return {name: _comparable(value) for name, value in asked.items()}
     if isinstance(asked, list | tuple):
@@ -206,8 +204,8 @@ def _comparable(asked: Any) -> Any:
     return without_credentials(masked(asked)) if isinstance(asked, str) else asked
 
 
-def _as_lines(results: Iterable[TrialResult]) -> str:
-    return "".join(json.dumps(result.to_json()) + "\n" for result in results)
+def _as_lines(results: Mapping[int, TrialResult]) -> str:
+    return "".join(json.dumps({"position": at, **result.to_json()}) + "\n" for at, result in results.items())
 
 
 def _written_s(run: Path) -> float:

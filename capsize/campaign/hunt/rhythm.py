@@ -1,4 +1,4 @@
-"""Schedules the few kinds of faults of a hunt's run (`focus.py`) as often as its cluster can take them."""
+"""Schedules the few kinds of faults of a hunt's trial (`fault_runs.py`) as often as its cluster can take them."""
 
 from __future__ import annotations
 

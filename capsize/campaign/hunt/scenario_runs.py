@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any
 
-from capsize.campaign.hunt.deck import deal, deal_workload, without
+from capsize.campaign.hunt.deck import Slot, without
 from capsize.campaign.hunt.tried import Tried
 from capsize.campaign.testbeds.real_nodes import RealNodes, with_objects
 from capsize.campaign.trial import Trial
@@ -72,74 +72,62 @@ class ScenarioRuns:
         workloads = without(list(self.generated), tried.left_out_workloads)
         return frozenset[Combination]().union(*(self.generated[name] for name in workloads))
 
-    def play_generated(self, trial: Trial, number: int, seed: int, tried: Tried, running: Collection[Trial]) -> Trial:
-        """Return the hunt's run `number` among those of generated scenarios. It avoids what `running` will cover.
+    def play_generated(self, slot: Slot, tried: Tried, running: Collection[Trial]) -> Trial:
+        """Return a trial of generated scenarios. It avoids what `running` will cover.
 
         Its first scenario decides the workload, the cluster's size and the options. In every second run, that is one
         that was missed before.
         """
-        plays, rng = tried.generated, stream(seed, "generated", number)
+        plays, rng = tried.generated, stream(slot.hunt_seed, "generated", slot.number)
         plays.limit_to(self.possible(tried))
         planned = [play for each in running for play in _plays_of(each)]
         repeats = plays.repeats({play.parts for play in planned})
         best = plays.coverage.choose(sorted(plays.possible), rng, age="new", planned=planned)
-        first = next(itertools.chain(repeats if number % 2 else (), best, sorted(plays.possible)))
-        wishes = (repeats.get(first), first.snapshots, deal((True, False, None), number, seed, "snapshots"))
+        first = next(itertools.chain(repeats if slot.number % 2 else (), best, sorted(plays.possible)))
+        wishes = (repeats.get(first), first.snapshots, slot.deal((True, False, None), "snapshots"))
         more = next((wish for wish in wishes if wish is not None), None)
         workloads = without(list(self.generated), tried.left_out_workloads)
-        workload = self._deal_workload([name for name in workloads if first in self.generated[name]], number, seed)
-        options = self._options(trial.seed, workload, [size for size in NODES if first.suits(size)], number, seed)
+        workload = self._deal_workload([name for name in workloads if first in self.generated[name]], slot)
+        options = self._options(slot, workload, [size for size in NODES if first.suits(size)])
         if more is not None:
-            options = self._with_snapshots(trial.seed, options, more=more)
+            options = self._with_snapshots(slot.seed, options, more=more)
         size, opposite = options.get("nodes", self.nodes.base.nodes), () if more is None else (not more,)
         fitting = {parts for parts in self.generated[workload] if parts.suits(size)} - {first}
         fitting = {parts for parts in fitting if parts.snapshots not in opposite}
         again = [parts for parts, wish in repeats.items() if parts in fitting and wish in (None, more)][:MAX_REPEATS]
         planned += [Play(first, "new"), *(Play(parts, "aged") for parts in again)]
         later = plays.coverage.choose(sorted(fitting), rng, age="aged", planned=planned)
-        chosen = [first, *within_budget(later, deal(ROUNDS, number, seed, "rounds") - cost(first)), *again]
+        chosen = [first, *within_budget(later, slot.deal(ROUNDS, "rounds") - cost(first)), *again]
         kinds = filter(None, (built_in_scenario(parts.name) for parts in chosen))
-        return self._build(trial, options, [scenario_step(kind, optional=True) for kind in kinds])
+        return self._build(slot, options, [scenario_step(kind, optional=True) for kind in kinds])
 
-    def play_written(self, trial: Trial, number: int, seed: int, tried: Tried, left_out: Collection[str]) -> Trial:
-        """Return the hunt's run `number` among those with the scenarios of a default run."""
-        workload = self._deal_workload(without(list(self.written), tried.left_out_workloads), number, seed)
-        options = self._options(trial.seed, workload, [size for size in NODES if size % 2], number, seed)
-        kinds = [SCENARIOS[name] for name in without(self.written[workload], left_out)]
-        return self._build(trial, options, self._deal_steps(kinds, WRITTEN_PER_RUN, options, number, seed))
+    def play_written(self, slot: Slot, tried: Tried) -> Trial:
+        """Return a trial with scenarios of a default run."""
+        workload = self._deal_workload(without(list(self.written), tried.left_out_workloads), slot)
+        options = self._options(slot, workload, [size for size in NODES if size % 2])
+        kinds = [SCENARIOS[name] for name in without(self.written[workload], tried.left_out_faults)]
+        return self._build(slot, options, self._deal_steps(kinds, WRITTEN_PER_RUN, options, slot))
 
-    def play_named(
-        self,
-        trial: Trial,
-        kinds: Sequence[type[Scenario]],
-        number: int,
-        seed: int,
-        tried: Tried,
-        left_out: Collection[str],
-    ) -> Trial:
-        """Return the hunt's run `number` among those with the scenarios of --faults."""
-        workload = self._deal_workload(without(self.nodes.choices["workload"], tried.left_out_workloads), number, seed)
-        options = self._options(trial.seed, workload, self.nodes.choices.get("nodes", ()), number, seed)
-        working = [kind for kind in kinds if kind.word not in left_out]
-        first, *later = self._deal_steps(working or kinds, NAMED_PER_RUN if working else 2, options, number, seed)
+    def play_named(self, slot: Slot, tried: Tried, kinds: Sequence[type[Scenario]]) -> Trial:
+        """Return a trial with scenarios of --faults."""
+        workload = self._deal_workload(without(self.nodes.choices["workload"], tried.left_out_workloads), slot)
+        options = self._options(slot, workload, self.nodes.choices.get("nodes", NODES))
+        working = [kind for kind in kinds if kind.word not in tried.left_out_faults]
+        first, *later = self._deal_steps(working or kinds, NAMED_PER_RUN if working else 2, options, slot)
         # A hunt whose named scenarios never reach their states has proved nothing.
-        return self._build(trial, options, [replace(first, optional=False), *later])
+        return self._build(slot, options, [replace(first, optional=False), *later])
 
-    def _deal_workload(self, workloads: Sequence[str], number: int, seed: int) -> str:
+    def _deal_workload(self, workloads: Sequence[str], slot: Slot) -> str:
         sharp = with_objects(self.nodes.base, workloads)
         others = [name for name in workloads if name not in sharp]
-        turns, rest = divmod(number + 1, WITHOUT_OBJECTS_EVERY)
+        turns, rest = divmod(slot.number + 1, WITHOUT_OBJECTS_EVERY)
         if others and not (sharp and rest):
-            return deal(others, turns if sharp else number, seed, "workload without objects")
-        return deal_workload(sharp, number - turns if others else number, seed)
+            return slot.at(turns if sharp else slot.number).deal(others, "workload without objects")
+        return slot.at(slot.number - turns if others else slot.number).deal_workload(sharp)
 
-    def _options(self, trial_seed: int, workload: str, sizes: Sequence[int], number: int, seed: int) -> dict[str, Any]:
-        choices = {**self.nodes.choices, "workload": (workload,)}
-        if "nodes" in choices:
-            choices["nodes"] = (deal(sizes, number, seed, "nodes of scenarios"),)
-        if "time_limit_s" in choices:
-            choices["time_limit_s"] = (LIMIT_S,)
-        return replace(self.nodes, choices=choices).sample_options(trial_seed)
+    def _options(self, slot: Slot, workload: str, sizes: Sequence[int]) -> dict[str, Any]:
+        nodes = slot.deal(sizes or NODES, "nodes of scenarios")
+        return self.nodes.sample_options(slot.seed, workload=workload, nodes=nodes, time_limit_s=LIMIT_S)
 
     def _with_snapshots(self, trial_seed: int, options: Mapping[str, Any], *, more: bool) -> dict[str, Any]:
         config = self.nodes.config_for(trial_seed, options)
@@ -147,7 +135,7 @@ class ScenarioRuns:
         return {**options, "options": {**options.get("options", {}), **varied}} if varied else dict(options)
 
     def _deal_steps(
-        self, kinds: Sequence[type[Scenario]], most: int, options: Mapping[str, Any], number: int, seed: int
+        self, kinds: Sequence[type[Scenario]], most: int, options: Mapping[str, Any], slot: Slot
     ) -> list[Step]:
         """Every second scenario happens to the node of the one before: what that has left behind may break it."""
         limit_s = options.get("time_limit_s", self.nodes.base.time_limit_s)
@@ -155,15 +143,15 @@ class ScenarioRuns:
         steps: list[Step] = []
         played = Counter[str]()
         for index in range(count):
-            kind = deal(kinds, number * count + index, seed, "scenarios")
+            kind = slot.at(slot.number * count + index).deal(kinds, "scenarios")
             target = "recovered" if index % 2 else "one"
             steps.append(scenario_step(kind, played[kind.word], optional=True, target=target))
             played[kind.word] += 1
         return steps
 
-    def _build(self, trial: Trial, options: Mapping[str, Any], steps: Sequence[Step]) -> Trial:
+    def _build(self, slot: Slot, options: Mapping[str, Any], steps: Sequence[Step]) -> Trial:
         recipe = Recipe((), 0.0, SchedulePattern(), outage_s=0.0, fixed=tuple(steps))
-        return replace(self.nodes.build_trial(trial.seed, options, recipe), generation=trial.generation)
+        return self.nodes.build_trial(slot.seed, options, recipe)
 
 
 def _plays_of(trial: Trial) -> list[Play]:

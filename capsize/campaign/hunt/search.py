@@ -1,30 +1,34 @@
-"""Generates the trials of a hunt, in generations of 32.
+"""Generates the trials of a hunt, and counts the situations that they reach.
 
-    testbed.generate(seed) -> Trial      faults, their weights, sizes, settings and load, all at random
-    search.generation(n) -> 32 trials    may run in any order, on any number of workers
-    testbed.execute(trial) -> TrialResult
-    search.learn(results)                a whole generation at once
+A trial follows from the hunt's seed and its position in the hunt, so an interrupted hunt can generate it again. Each
+leaves some faults out and weighs the others anew: swarm testing (Groce et al., ISSTA 2012). On real nodes, `Focus`
+chooses instead.
 
-Each trial leaves some faults out and weighs the others anew: swarm testing (Groce et al., ISSTA 2012). The trials of a
-generation depend only on the hunt's seed and the generation's number, so an interrupted hunt can generate them again.
+The results of 32 positions make a generation. Once it is complete, the hunt keeps only its counts.
 """
 
 from __future__ import annotations
 
 import json
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import replace
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass
 from functools import cached_property
 
 from capsize.analysis.coverage_point import CoveragePoint, point_of_count
+from capsize.campaign.batches import RunsGroups
+from capsize.campaign.testbeds.library import BATCH_SIZE, LIBRARY_SHARE, WithLibrary
 from capsize.campaign.testbeds.testbed import Testbed
-from capsize.campaign.trial import Trial, TrialResult
+from capsize.campaign.trial import LibraryTrial, Trial, TrialResult
+from capsize.campaign.workers import Task
 from capsize.seed import stream
 
 GENERATION_SIZE = 32
 FIRST_TRIALS = 16
 """How many trials of a generation come from the testbed's `first_trials`, until these are used up."""
+
+Choose = Callable[[int, int], Trial]
+"""Returns the trial with this seed, given how many it has returned before in the hunt."""
 
 
 def as_stored(trial: Trial) -> Trial:
@@ -32,12 +36,30 @@ def as_stored(trial: Trial) -> Trial:
     return Trial.from_json(json.loads(json.dumps(trial.to_json())))
 
 
-class Search:
-    """Generates the trials of each generation, and counts the situations that their runs reached.
+@dataclass(frozen=True, slots=True, eq=False)
+class NewTrial:
+    """A job that runs the trial at this position of the hunt."""
 
-    A hunt writes `lines()` after each generation. If it is interrupted, it gives them to `restore` and continues with
-    `generation(search.learned)`.
-    """
+    task: Task[Trial, TrialResult]
+    given: Trial
+    position: int
+
+
+@dataclass(frozen=True, slots=True)
+class _AsStored:
+    """The task for simulated trials. It leaves `as_stored` to the workers: one process cannot do that for dozens."""
+
+    testbed: RunsGroups
+
+    def execute(self, trial: Trial, /) -> TrialResult:
+        return self.execute_all([trial])[0]
+
+    def execute_all(self, trials: Sequence[Trial]) -> list[TrialResult]:
+        return self.testbed.execute_all(list(map(as_stored, trials)))
+
+
+class Search:
+    """The trials of the hunt with this seed. It writes `lines()` after each generation, and `restore` reads them."""
 
     def __init__(self, seed: int, testbed: Testbed) -> None:
         self.seed = seed
@@ -47,23 +69,33 @@ class Search:
         self.situations = Counter[CoveragePoint]()
         """Every situation seen so far, with the number of trials that were in it."""
 
-    def generation(self, number: int) -> list[Trial]:
-        """Return the trials of a generation, counted from 0. They must run `as_stored`."""
-        first = self._first_trials[number * FIRST_TRIALS : (number + 1) * FIRST_TRIALS]
-        seeds = (
-            stream(self.seed, "trial", number, index).getrandbits(48) for index in range(GENERATION_SIZE - len(first))
-        )
-        return [replace(trial, generation=number) for trial in (*first, *map(self.testbed.generate, seeds))]
+    def job(self, position: int, choose: Choose | None = None) -> NewTrial:
+        """Return the job that runs `trial(…)`."""
+        trial = self.trial(position, choose)
+        if isinstance(self.testbed, RunsGroups):
+            return NewTrial(_AsStored(self.testbed), trial, position)
+        return NewTrial(self.testbed.testbed_for(trial), as_stored(trial), position)
+
+    def trial(self, position: int, choose: Choose | None = None) -> Trial:
+        """Return the trial at a position, counted from 0. `choose` replaces the testbed's random choice."""
+        generation, index = divmod(position, GENERATION_SIZE)
+        first = self._first_trials[generation * FIRST_TRIALS : (generation + 1) * FIRST_TRIALS]
+        if index < len(first):
+            return first[index]
+        seed = stream(self.seed, "trial", generation, index - len(first)).getrandbits(48)
+        share = LIBRARY_SHARE if isinstance(self.testbed, WithLibrary) else 0.0
+        batches = int(share * position)
+        if int(share * (position + 1)) > batches:
+            return LibraryTrial.batch(seed, BATCH_SIZE)
+        return self.testbed.generate(seed) if choose is None else choose(seed, position - batches)
 
     @cached_property
     def _first_trials(self) -> Sequence[Trial]:
         return tuple(self.testbed.first_trials())
 
-    def learn(self, results: Sequence[TrialResult]) -> None:
+    def learn(self, results: Iterable[TrialResult]) -> None:
         """Count the situations of one finished generation. Trials that could not run are missing from `results`."""
-        for result in sorted(
-            results, key=lambda result: (result.trial.seed, [point.label for point in result.situations])
-        ):
+        for result in results:
             self.situations.update(result.situations)
         self.learned += 1
 
@@ -74,10 +106,10 @@ class Search:
             yield json.dumps({"cell": situation.label, "point": situation.to_json(), "trials": trials})
 
     def restore(self, lines: Iterable[str]) -> None:
-        """Read the counts that `lines` of the same hunt wrote. Older versions also wrote "way" lines: ignored."""
+        """Read the counts that `lines` of the same hunt wrote."""
         for data in map(json.loads, lines):
             if "cell" in data:
                 self.situations[point_of_count(data)] = data["trials"]
-            elif "learned" in data:
+            else:
                 assert data["seed"] == self.seed, f"these lines belong to the hunt with seed {data['seed']}"
                 self.learned = data["learned"]

@@ -10,8 +10,9 @@ from typing import Any
 from capsize.campaign.hunt.never_succeeded import NeverSucceeded
 from capsize.campaign.hunt.tried import Tried
 from capsize.campaign.trial import TrialResult
+from capsize.history.versions import VERSIONS
 
-VERSION = 1
+VERSION = VERSIONS["hunt.json"]
 MAX_CURVE_POINTS = 400
 
 
@@ -133,7 +134,7 @@ class HuntState:
             curve=[CurvePoint(*point) for point in data["curve"]],
             never_succeeded=NeverSucceeded(dict(data["fruitless"])),
             why_unknown=data["missing"] or None,
-            open_stall=data.get("open_stall"),
+            open_stall=data["open_stall"],
             status=data["status"],
             tried=Tried.from_json(data["tried"]),
         )

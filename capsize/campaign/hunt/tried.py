@@ -167,8 +167,8 @@ class Tried:
             data["operations"],
             dict(data["left_out_faults"]),
             dict(data["left_out_workloads"]),
-            set(data.get("healed", ())),
-            Counter(data.get("unhealed_runs", {})),
+            set(data["healed"]),
+            Counter(data["unhealed_runs"]),
             crash_points=KnownPoints.from_json(data.get("crash_points")),
             generated=GeneratedPlays.from_json(data.get("generated")),
         )

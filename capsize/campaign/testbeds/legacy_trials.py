@@ -22,7 +22,7 @@ def translate_legacy(trial: LegacyTrial) -> tuple[Trial, tuple[str, ...]]:
     left_out = dict.fromkeys(step.fault.word for step in trial.schedule.steps if why_not(step, OWN_FAILPOINTS))
     steps = tuple(step for step in trial.schedule.steps if not why_not(step, OWN_FAILPOINTS))
     schedule = Schedule(steps, trial.schedule.seed)
-    return Trial(trial.seed, _options(trial.options), schedule, trial.generation), tuple(left_out)
+    return Trial(trial.seed, _options(trial.options), schedule), tuple(left_out)
 
 
 def _options(old: Mapping[str, Any]) -> dict[str, Any]:

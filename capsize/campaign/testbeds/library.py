@@ -18,7 +18,6 @@ from capsize.campaign.trial import LibraryTrial, Trial, TrialResult
 from capsize.cluster.loading.find import make
 from capsize.cluster.system import library_arguments
 from capsize.errors import CapsizeError, UsageError
-from capsize.seed import stream
 
 LIBRARY_SHARE = 0.3
 """The part of the trials that go to the library. They take less time than those on real nodes."""
@@ -66,9 +65,7 @@ class WithLibrary(Testbed):
         return self.nodes.faults
 
     def generate(self, seed: int) -> Trial:
-        """Return a trial on real nodes, or a batch of simulated runs."""
-        if stream(seed, "library").random() < LIBRARY_SHARE:
-            return LibraryTrial.batch(seed, BATCH_SIZE)
+        """Return a trial on real nodes. The hunt puts batches of simulated runs between these."""
         return self.nodes.generate(seed)
 
     def testbed_for(self, trial: Trial) -> Testbed:
@@ -82,10 +79,6 @@ class WithLibrary(Testbed):
     def command(self, trial: Trial, folder: Path) -> str:
         """Return the command that repeats the trial."""
         return self.testbed_for(trial).command(trial, folder)
-
-    def keep(self, trial: Trial, folder: Path, repeat: str) -> None:
-        """Write a trial that left no folder as a run of the store."""
-        self.testbed_for(trial).keep(trial, folder, repeat)
 
 
 def with_library(nodes: RealNodes, given: Mapping[str, Any], log: Callable[[str], object]) -> RealNodes | WithLibrary:

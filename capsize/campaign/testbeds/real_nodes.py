@@ -89,9 +89,10 @@ class RealNodes(Testbed):
         words = [self.base.system, *(f"{key}={value}" for key, value in chosen.items() if value)]
         return " ".join([*words, *(f"then {key}={value}" for key, value in self.base.then.items())])
 
-    def sample_options(self, seed: int) -> dict[str, Any]:
-        """Return values for all free fields of a trial's config, and for the system's settings."""
+    def sample_options(self, seed: int, **dealt: Any) -> dict[str, Any]:
+        """Return values for all free fields of a trial's config, `dealt` or else random, and for the settings."""
         options: dict[str, Any] = {name: stream(seed, name).choice(values) for name, values in self.choices.items()}
+        options |= {name: value for name, value in dealt.items() if name in options}
         settings = generate_settings(self.config_for(seed, options), supports_workload).options
         if sampled := {name: value for name, value in settings.items() if name not in self.base.options}:
             options["options"] = sampled
@@ -102,11 +103,11 @@ class RealNodes(Testbed):
         options, system = self.sample_options(seed), make(self.base.system, self.base.options)
         scenarios, faults = split_kinds(choose(self.base.faults or ("none",)))
         kinds = list(faults)
-        if any(map(_rolls_back, kinds)) and not takes_rollbacks(self.config_for(seed, options)):
-            kinds = [kind for kind in kinds if not _rolls_back(kind)] or list(choose(("none",)))
-        if any("monotonic" in kind.needs for kind in kinds) and stream(seed, "clocks").random() < 0.5:
-            kinds = [kind for kind in kinds if not kind.needs & {"clock", "skip"} or "monotonic" in kind.needs]
-        else:  # a process decides at its start whether its timers follow the wall clock
+        if any(map(rolls_back, kinds)) and not takes_rollbacks(self.config_for(seed, options)):
+            kinds = [kind for kind in kinds if not rolls_back(kind)] or list(choose(("none",)))
+        if stream(seed, "clocks").random() < 0.5:
+            kinds = with_timers_shifted(kinds)
+        else:
             kinds = [kind for kind in kinds if "monotonic" not in kind.needs]
         if Upgrade in kinds and stream(seed, "downgrade").random() >= DOWNGRADED:
             kinds = [kind for kind in kinds if kind is not Downgrade]
@@ -217,11 +218,7 @@ def real_nodes(base: RunConfig, given: Mapping[str, Any], root: Path) -> tuple[R
         base = replace(base, nodes=max(base.nodes, min(choices["nodes"])))
     sized = replace(base, nodes=min(choices.get("nodes", (base.nodes,))))
     for_rollbacks = tuple(name for name in choices["workload"] if takes_rollbacks(replace(sized, workload=name)))
-    if (
-        "workload" not in given
-        and base.faults != (DEFAULT,)
-        and any(map(_rolls_back, choose(base.faults or ("none",))))
-    ):
+    if "workload" not in given and base.faults != (DEFAULT,) and any(map(rolls_back, choose(base.faults or ("none",)))):
         choices["workload"] = for_rollbacks or choices["workload"]
     base = replace(base, workload=(for_rollbacks or choices["workload"])[0])
     plan = plan_run(replace(base, faults=(DEFAULT,), nodes=min(choices.get("nodes", (base.nodes,)))))
@@ -252,5 +249,13 @@ def _suitable_for(scenarios: Sequence[str], base: RunConfig, workloads: Sequence
     )
 
 
-def _rolls_back(kind: type[Fault]) -> bool:
+def with_timers_shifted(kinds: Sequence[type[Fault]]) -> list[type[Fault]]:
+    """Drop the other clock faults if one shifts the timers: a process decides at its start which clocks it follows."""
+    if not any("monotonic" in kind.needs for kind in kinds):
+        return list(kinds)
+    return [kind for kind in kinds if not kind.needs & {"clock", "skip"} or "monotonic" in kind.needs]
+
+
+def rolls_back(kind: type[Fault]) -> bool:
+    """Return whether a fault may take the cluster back to an earlier state."""
     return any(fault.word in rollbacks.FAULTS for fault in kind.drawn or (kind,))

@@ -231,10 +231,6 @@ class SimulatedCore(Testbed):
             run.facts.clear()  # no garbage is collected here
         return [results[index] for index in range(len(trials))]
 
-    def shrink_task(self, anomaly: str) -> ShrinkTask:
-        """Return the task that calls `shrink`."""
-        return ShrinkTask(self, anomaly)
-
     def shrink(
         self, trial: Trial, name: str, *, on_smaller: Callable[[Trial], object] = lambda trial: None
     ) -> TrialResult | None:

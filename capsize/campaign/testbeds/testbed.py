@@ -6,9 +6,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Iterator
 from pathlib import Path
 
-from capsize.campaign.testbeds.fingerprint import Fingerprint
 from capsize.campaign.trial import Trial, TrialResult
-from capsize.campaign.workers import Task
 
 SCHEDULES = "schedules"
 """The folder of a hunt that has the schedules of its trials on real nodes."""
@@ -44,9 +42,6 @@ class Testbed(ABC):
     def command(self, trial: Trial, folder: Path) -> str:
         """Return the command that repeats the trial whose trial.json and schedule are in `folder`."""
 
-    def keep(self, trial: Trial, folder: Path, repeat: str) -> None:  # noqa: B027
-        """Write a trial as a run of the store, with its report, unless `execute` has done that already."""
-
     def first_trials(self) -> Iterator[Trial]:
         """Yield the trials that every hunt begins with, always the same."""
         return iter(())
@@ -58,14 +53,3 @@ class Testbed(ABC):
     def for_variants(self) -> Testbed:
         """Return the testbed for the candidates of shrinking. One that cannot run is then unknown, and no error."""
         return self
-
-    def fingerprint(self) -> Fingerprint | None:
-        """Return digests of the code that decides the result of a trial; None if trials do not repeat exactly."""
-        return None
-
-    def shrink_task(self, anomaly: str) -> Task[Trial, TrialResult | None] | None:
-        """Return a task that shrinks a trial completely; None if the hunt has to shrink it, one try at a time.
-
-        The task returns the smallest trial that shows the `anomaly`, or None if the given trial does not show it.
-        """
-        return None

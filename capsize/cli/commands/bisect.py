@@ -6,8 +6,7 @@ import json
 import math
 import shlex
 import sys
-from collections.abc import Generator, Sequence
-from contextlib import closing
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from itertools import cycle
 from pathlib import Path
@@ -18,6 +17,7 @@ import click
 from capsize.campaign.bisect import Bisected, Bisection
 from capsize.campaign.finding.changed_scenarios import for_this_release
 from capsize.campaign.finding.confirmation import MAX_DOUBTFUL
+from capsize.campaign.finding.outcome import Outcome
 from capsize.campaign.finding.replay import repeat as repeat_finding
 from capsize.campaign.finding.replay import with_changes
 from capsize.campaign.finding.reproducer import RealReproducer
@@ -93,26 +93,26 @@ def bisect(
         known = config.options.get(option) or option_value(system, option) or str(getattr(system, option, ""))
         finding = for_this_release(finding)
 
-        def attempts(version: str) -> Generator[bool, None, None]:
-            """Yield the version's tries. Earlier ones count once a run has shown that its program is the same."""
-            of_version, yielded = reproducer.changed(None, {option: version}), 0
-            changed, reproducers = replace(finding, reproducer=of_version), cycle([of_version])
-            uncounted, is_suspect = 0, False
-            with closing(repeat_finding(changed, reproducers, root, RUNS, pool, interruption)) as outcomes:
-                for outcome in outcomes:
-                    progress.log(f"{version:<9} {outcome}")
-                    is_suspect |= outcome.is_suspect and version != known  # then only a failure settles it
-                    if outcome.doubt is not None or (is_suspect and not outcome.came_back):
-                        uncounted += 1
-                        if uncounted >= MAX_DOUBTFUL:
-                            return
-                        continue
-                    uncounted = 0
-                    tries = remembered.setdefault(f"{version} {outcome.fingerprint}", [])
-                    tries.append(outcome.came_back)
-                    files.write_json(memory, {"version": 1, "about": about, "tries": remembered})
-                    yield from sorted(tries[yielded:] or tries[-1:], reverse=True)
-                    yielded = len(tries)
+        def attempts(version: str, take: Callable[[bool], bool]) -> None:
+            """Earlier tries count once a run has shown that the version's program is the same."""
+            of_version = reproducer.changed(None, {option: version})
+            taken, uncounted, is_suspect = 0, 0, False
+
+            def take_outcome(outcome: Outcome) -> bool:
+                nonlocal taken, uncounted, is_suspect
+                progress.log(f"{version:<9} {outcome}")
+                is_suspect |= outcome.is_suspect and version != known  # then only a failure settles it
+                if outcome.doubt is not None or (is_suspect and not outcome.came_back):
+                    uncounted += 1
+                    return uncounted >= MAX_DOUBTFUL
+                tries = remembered.setdefault(f"{version} {outcome.fingerprint}", [])
+                tries.append(outcome.came_back)
+                files.write_json(memory, {"version": 1, "about": about, "tries": remembered})
+                new, taken, uncounted = tries[taken:] or tries[-1:], len(tries), 0
+                return any(map(take, sorted(new, reverse=True)))
+
+            changed = replace(finding, reproducer=of_version)
+            repeat_finding(changed, cycle([of_version]), root, RUNS, take_outcome, pool, interruption)
 
         search = Bisection(versions, known, finding.tally, attempts)
         result = search.search()

@@ -17,11 +17,13 @@ from typing import Any
 import click
 
 from capsize.api.run_config import run_config
-from capsize.campaign.hunt.focus import Focus, list_outages
+from capsize.campaign.finding.reproducer import RealReproducer
+from capsize.campaign.hunt.fault_runs import list_outages
+from capsize.campaign.hunt.finding import UNCONFIRMED_FIX, HuntFinding
+from capsize.campaign.hunt.focus import Focus
 from capsize.campaign.hunt.folder import claim_folder
-from capsize.campaign.hunt.issue import preemptions_of
-from capsize.campaign.hunt.loop import Hunt, Limits
 from capsize.campaign.hunt.scenario_runs import ScenarioRuns
+from capsize.campaign.hunt.session import Hunt, Limits
 from capsize.campaign.testbeds.library import with_library
 from capsize.campaign.testbeds.real_nodes import RealNodes, real_nodes
 from capsize.campaign.testbeds.simulated import DEPENDS_ON_IDS, simulated_testbed
@@ -34,8 +36,11 @@ from capsize.cluster.backends.choose import backend_for, backend_for_run
 from capsize.cluster.backends.run_manifest import run_manifests
 from capsize.cluster.loading.find import load, make
 from capsize.config import DEFAULT, RunConfig, flag_of
+from capsize.diagnosis.preemptions import PREEMPTED
 from capsize.errors import CapsizeError, UsageError
 from capsize.history import store
+from capsize.nemesis.faults.preemption import Preempt
+from capsize.report.stored_run import StoredRun
 from capsize.run.interrupts import interruptible
 from capsize.run.plan.planner import prepare_system
 from capsize.run.plan.upgrade import blaming_then, make_upgraded
@@ -146,7 +151,7 @@ def hunt(
             _clean_up_crashed_runs(folder)
         began = time.monotonic()
         if focus is not None and "://" not in workers:
-            unusable = find_unusable(focus.nodes.base, focus.nodes.choices["workload"])
+            unusable = find_unusable(focus.scenarios.nodes.base, focus.scenarios.nodes.choices["workload"])
             session.state.tried.left_out_workloads = unusable
             for line in describe(unusable):
                 progress.log(line)
@@ -197,11 +202,11 @@ def _real(
 
 def _focus(nodes: RealNodes, *, has_default_faults: bool) -> Focus:
     if not has_default_faults:
-        return Focus(nodes)
+        return Focus(ScenarioRuns(nodes))
     base = nodes.base
     name = backend_for(make(base.system, base.options), base.backend)
     backend, _ = backend_for_run(replace(base, backend=name), "hunt")
-    return Focus(nodes, list_outages(nodes, backend), ScenarioRuns.by_default(nodes, backend))
+    return Focus(ScenarioRuns.by_default(nodes, backend), list_outages(nodes, backend))
 
 
 def _simulator(
@@ -263,13 +268,15 @@ def as_text(hunt: Hunt, ended: str, took_s: float, repeat: str, *, over: bool = 
     word = ("NOTHING", "FOUND", "UNKNOWN")[hunt.exit_code]
     lines = [f"{word:<8} {hunt.status()} · ended after {timedelta(seconds=round(took_s))}: {ended}"]
     for finding in hunt.confirmed:
-        steps = count(finding.faults, "fault")
+        reproducer = finding.finding.reproducer
+        schedule = reproducer.schedule if isinstance(reproducer, RealReproducer) else reproducer.trial.schedule
+        steps = count(len(schedule.steps), "fault")  # those of a loop count once
         if finding.open:
             steps += " · not fully minimized"
         lines.append(f"  {finding.name}  {finding.status} · seen in {count(finding.runs, 'run')} · {steps}")
         if finding.sentence:
             lines.append(f"      {finding.sentence}")
-        lines += [f"      {line}" for line in preemptions_of(finding)]
+        lines += [f"      {line}" for line in _preemptions_of(finding)]
         lines.append(f"      issue   {finding.folder / 'issue.md'}")
         lines.append(f"      repeat  {hunt.triage.command(finding)}")
     for finding in hunt.findings:
@@ -288,6 +295,14 @@ def as_text(hunt: Hunt, ended: str, took_s: float, repeat: str, *, over: bool = 
     if note := note_on_unknown_runs(hunt):
         lines.append(f"  note    {note}")
     return "\n".join([*lines, f"  {'repeat' if over else 'continue'}  {repeat}"])
+
+
+def _preemptions_of(finding: HuntFinding) -> list[str]:
+    """Return where goroutines are preempted in the finding's smallest run."""
+    if not any(isinstance(step.fault, Preempt) for step in finding.best.trial.schedule.steps):
+        return []
+    diagnosis = StoredRun.read(finding.run(finding.best)).verdict.added_diagnosis
+    return [f"{line.label}: {line.text}" for line in diagnosis if line.kind == PREEMPTED]
 
 
 def note_on_unknown_runs(hunt: Hunt) -> str | None:
@@ -322,5 +337,5 @@ def as_data(hunt: Hunt, ended: str, repeat: str) -> dict[str, Any]:
             }
             for finding in hunt.confirmed
         ],
-        "gone": [finding.name for finding in hunt.findings if finding.gone and not finding.has_unconfirmed_fix],
+        "gone": [finding.name for finding in hunt.findings if finding.gone not in (None, UNCONFIRMED_FIX)],
     }

@@ -66,13 +66,14 @@ def test_a_hunt_continues_and_keeps_its_finding(capsize):
     assert not Path("store/h-2").exists()
     findings = [json.loads(path.read_text()) for path in Path("store/h/findings").glob("*/finding.json")]
     assert findings
-    assert [finding["name"] for finding in findings if finding["gone"] or finding.get("unconfirmed_fix")] == []
+    assert [finding["name"] for finding in findings if finding["gone"]] == []
 
 
-@pytest.mark.parametrize("stored", [URL, "db://local", "db://***@local"])
-def test_a_hunt_of_any_release_continues(tmp_path, stored):
+def test_a_hunt_continues_although_its_credentials_are_not_stored(tmp_path):
     (tmp_path / "h").mkdir()
-    (tmp_path / "h" / "hunt.json").write_text(json.dumps({"seconds": 0, "runs": 0, "asked": {"opt": [f"a={stored}"]}}))
+    (tmp_path / "h" / "hunt.json").write_text(
+        json.dumps({"version": 2, "seconds": 0, "runs": 0, "asked": {"opt": ["a=db://***@local"]}})
+    )
     assert choose_folder(tmp_path, "h", {"opt": (f"a={URL}",)}, 60, None).name == "h"
     assert choose_folder(tmp_path, "h", {"opt": ("a=db://hunter2@other",)}, 60, None).name == "h-2"
 
@@ -110,7 +111,9 @@ def test_a_finding_asks_for_the_secrets_of_both_sides_of_an_upgrade(tmp_path, fo
 
 def test_a_hunt_gets_back_the_secrets_that_are_given_again(tmp_path, forget_secrets):
     (tmp_path / "h").mkdir()
-    (tmp_path / "h/hunt.json").write_text(json.dumps({"seconds": 0, "runs": 0, "asked": {"opt": ["password=***"]}}))
+    (tmp_path / "h/hunt.json").write_text(
+        json.dumps({"version": 2, "seconds": 0, "runs": 0, "asked": {"opt": ["password=***"]}})
+    )
     parse_options(["password=old"]), parse_options(["password=new"], flag="--then")
     assert choose_folder(tmp_path, "h", {"opt": ("password=old",)}, 60, None).name == "h"
     stored = {"options": {"password": "***"}, "then": {"password": "***"}}

@@ -12,7 +12,7 @@ from capsize.api.replaying import replay
 from capsize.campaign.finding.fresh_seeds import fresh_trials
 from capsize.campaign.finding.reproducer import SimulatedReproducer
 from capsize.campaign.finding.sources import read_finding
-from capsize.campaign.hunt.loop import Hunt, Limits
+from capsize.campaign.hunt.session import Hunt, Limits
 from capsize.campaign.testbeds.scripts import load_scripts, trials_of
 from capsize.campaign.testbeds.simulated import close_drivers, simulated_testbed
 from capsize.cli import invoke

@@ -15,11 +15,8 @@ from simulated import keep
 from stored_trials import stored_run
 
 from capsize.campaign.finding.issue import open_report_with
-from capsize.campaign.hunt.finding import HuntFinding
-from capsize.campaign.trial import Trial, TrialResult
 from capsize.diagnosis.root_cause.violations import KINDS
 from capsize.history.store import read_json, write_json
-from capsize.nemesis.schedule import Schedule
 from capsize.report.html.page import SCRIPTS, render, write_html
 from capsize.report.html.sources import TEMPLATES
 from capsize.report.issue import write_issue
@@ -67,11 +64,9 @@ def test_the_first_screen_has_the_summary_in_its_order_with_one_drawing(lost: Pa
 
 @pytest.mark.slow
 def test_a_hunt_lets_the_report_open_with_its_own_finding(tmp_path: Path) -> None:
-    result = TrialResult(Trial(1, {}, Schedule((), 1)), False, ("I14",))
-    finding = HuntFinding(tmp_path / "findings" / "promised-before-durable", result)
-    keep(stored_run("reply.before_commit", "lost-write"), finding.run(result))
-    report = write_html(finding.run(result))
-    open_report_with(finding.name, finding.run(result))
+    keep(stored_run("reply.before_commit", "lost-write"), run := tmp_path / "run")
+    report = write_html(run)
+    open_report_with("promised-before-durable", run)
     assert first_anomaly(report.read_text()) == "promised-before-durable"
     assert header(report.read_text())[0].endswith(KINDS["reply-before-commit"].one)
 
