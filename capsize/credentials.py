@@ -11,13 +11,13 @@ import contextlib
 import io
 import os
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from functools import lru_cache
 from pathlib import Path, PurePath
 from typing import Any
 
 from capsize.errors import UsageError
-from capsize.masking import MASK, add_secret, add_secret_between, masked
+from capsize.masking import MASK, add_possible_secret, add_secret, add_secret_between, masked
 
 THEN = "then."
 """Before the name of an option, it means the value of `--then`."""
@@ -34,6 +34,8 @@ _MAYBE_SECRET = re.compile(r"key|.*auth|authorization|bearer|encrypt|signature|s
 """Such a name is often harmless, so its value counts only if it looks generated."""
 _ABOUT_A_SECRET = re.compile(r"file|path|dir|url|name|id|type|mode|method|policy|enabled|ttl|timeout|length|size|m?s")
 _GENERATED = re.compile(r"(?=.*[\dA-Z])(?=.*[A-Za-z])(?![./~])(?!.*\.[a-z]{2,4}$).{8,}")
+_RANDOM = re.compile(r"(?=.*[A-Z])(?=.*[\d-])\w[\w+=-]{9,}|(?=.*\d)(?=.*[a-z])[a-z\d]{20,}")
+"""In a variable or a configuration file, such a value may be a secret under any name."""
 _NO_VALUE = re.compile(r"(?i)|true|false|on|off|yes|no|none|null|[01]|\*+|\$\w+|\$\(.*|.*\{[\w.:-]*\}.*|<.*>")
 """A switch, the mask, or a placeholder."""
 _LOGIN = re.compile(r"""(?P<ssh>ssh)?://(?P<login>[^\s/?#"<>\\]*)@(?!sha256:)""", re.IGNORECASE)
@@ -100,6 +102,12 @@ def note_settings(settings: object, folder: Path | None = None, name: str = "") 
         _note_text(value)
 
 
+def note_command(argv: Sequence[str], env: Mapping[str, str], folder: Path | None = None) -> None:
+    """Note the secrets in the arguments and variables of a program that runs in `folder`, or on a node."""
+    note_settings([argv[1:], env], folder)
+    _note_random(map(str, env.values()))
+
+
 def note_file(path: Path, name: str = "") -> None:
     """Note the secrets in a file that the setting `name` names, or in the keys and configuration files of a folder."""
     with contextlib.suppress(OSError):
@@ -120,6 +128,8 @@ def note_content(content: bytes, path: str, name: str = "") -> None:
         for each in (re.sub(r"(?i)[_-]?(file|path)$", "", name), file.stem, file.suffix, file.parent.name):
             _note_setting(each, text)
     _note_text(text, is_source=file.suffix in SOURCE_SUFFIXES)
+    if file.name.endswith(CONFIG_SUFFIXES):
+        _note_random(match["double"] or match["single"] or match["bare"] or "" for match in _ASSIGNMENT.finditer(text))
 
 
 def note_archive(archive: bytes, path: str) -> None:
@@ -154,6 +164,11 @@ def note_urls(texts: Iterable[str]) -> None:
         for start, value in _PARAMETER.findall(text):
             if not _NO_VALUE.fullmatch(value):
                 add_secret(value, start[1:-1])
+
+
+def _note_random(values: Iterable[str]) -> None:
+    for value in filter(_RANDOM.fullmatch, values):
+        add_possible_secret(value)
 
 
 def _words(name: str) -> list[str]:

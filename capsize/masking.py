@@ -68,6 +68,11 @@ def add_secret(value: str, name: str = "") -> None:
     _add(rules)
 
 
+def add_possible_secret(value: str) -> None:
+    """Mask `value` from now on, but only in logs and error messages: a record may need it."""
+    _add([_Rule(value, value, Reach.PROSE)])
+
+
 def add_secret_between(value: str, before: str, after: str) -> None:
     """Mask `value` from now on wherever these two texts surround it."""
     _add([_Rule(value, each, Reach.NAMED, re.escape(before), re.escape(after)) for each in _spellings(value)])
@@ -138,4 +143,5 @@ def _spellings(value: str) -> set[str]:
 def _add(rules: list[_Rule]) -> None:
     global _rules
     with _lock:
-        _rules = sorted({*_rules, *rules}, key=lambda rule: (-len(rule.spelling), rule))
+        if not set(rules).issubset(_rules):
+            _rules = sorted({*_rules, *rules}, key=lambda rule: (-len(rule.spelling), rule))

@@ -22,7 +22,7 @@ from capsize.cluster.agent.results import ProcessState
 from capsize.cluster.fetch.executables import why_unfit
 from capsize.cluster.fetch.platforms import PROBE, Platform
 from capsize.cluster.link_quality import Arrivals, LinkQuality
-from capsize.credentials import note_content, note_file, note_settings
+from capsize.credentials import note_command, note_content, note_file
 from capsize.errors import BackendError, Refused
 
 if TYPE_CHECKING:
@@ -217,7 +217,7 @@ class Node:
     def start(self, command: Command) -> int:
         """Start the system unless it is running; return the pid of its main process."""
         self.started_with = command
-        note_settings([command.argv, command.env])
+        note_command(command.argv, command.env)
         return self.agent.start(
             list(command.argv),
             dict(command.env),

@@ -5,6 +5,7 @@ import io
 import json
 import os
 import pickle
+import shlex
 import shutil
 import subprocess
 import sys
@@ -14,6 +15,7 @@ from pathlib import Path
 import pytest
 
 from capsize import credentials
+from capsize.cluster.containers.container import read_container
 from capsize.cluster.containers.mounted_files import HostFiles
 from capsize.cluster.loading.find import make
 from capsize.config import RunConfig
@@ -23,6 +25,8 @@ from capsize.history.clock import MonotonicClock
 from capsize.history.operation import Invocation
 from capsize.history.recorder import Recorder
 from capsize.masking import Reach, masked
+from capsize.report.github_summary import markdown
+from capsize.text.formatting import visible
 
 pytestmark = pytest.mark.usefixtures("forget_secrets")
 
@@ -155,6 +159,12 @@ def test_a_plain_word_is_masked_in_logs_and_errors():
     assert masked("denied swordfish", Reach.PROSE) == str(AdapterError("denied swordfish")) == "denied ***"
 
 
+def test_a_secret_is_masked_before_a_text_is_cut_or_escaped():
+    credentials.note_settings({"token": "PLANTED-<'_'>"})
+    assert "PLANT" not in visible("it is PLANTED-<'_'>", 12)
+    assert "PLANT" not in markdown([], title="capsize run", repeat=shlex.join(["--opt", "token=PLANTED-<'_'>"]))
+
+
 def test_a_worker_knows_the_secrets_of_its_config(forget_secrets):
     sent = pickle.dumps(RunConfig(seed=1, then={"token": "PLANTED1"}))
     forget_secrets()
@@ -196,3 +206,17 @@ def test_an_archive_stays_whole_even_if_a_secret_spans_two_parts(tmp_path):
     masked_files.mask_files(tmp_path)
     with tarfile.open(tmp_path / "n1.tar.gz") as tar:
         assert tar.extractfile("wal").read() == data.replace(b"PLANTED1", b"********")
+
+
+def test_a_random_value_under_any_name_is_masked_only_in_logs():
+    credentials.note_command(["server"], {"BLOB": "x7Kq92LmZp04", "MODE": "SERIALIZABLE"})
+    credentials.note_content(b"blob = 9f86d081884c7d659a2feaa0", "kv.conf")
+    text = "x7Kq92LmZp04 SERIALIZABLE 9f86d081884c7d659a2feaa0"
+    assert (masked(text, Reach.PROSE), masked(text)) == ("*** SERIALIZABLE ***", text)
+
+
+def test_the_variables_of_a_container_are_searched():
+    config = {"Image": "kv", "Hostname": "kv1", "Cmd": ["kv"], "Env": ["KV_ROOT_PASSWORD=PLANTED1"]}
+    facts = {"Name": "/kv1", "Config": config, "HostConfig": {}, "Mounts": [], "NetworkSettings": {"Networks": {}}}
+    read_container("kv1", facts, HostFiles([]))
+    assert masked("PLANTED1") == "***"

@@ -13,6 +13,8 @@ from collections.abc import Set
 from itertools import pairwise
 from typing import Any
 
+from capsize.masking import masked
+
 LONGEST = 400
 """Characters shown of one value; the rest is counted."""
 
@@ -32,6 +34,7 @@ def visible(text: str, longest: int = LONGEST) -> str:
     >>> visible("a\\nb\\u202ec")
     'a\\\\nb\\\\u202ec'
     """
+    text = masked(text)  # later, a secret would be escaped or cut, and so not be found
     kept = text[:longest]
     shown = _INVISIBLE.sub(lambda match: _escape(match[0]), kept)
     return f"{shown}… ({len(text) - len(kept):,} more characters)" if len(kept) < len(text) else shown
@@ -43,7 +46,7 @@ def middle_out(text: str, longest: int = 36) -> str:
     >>> middle_out("read → [1, 2, 3, 4, 5, 6, 7, 8, 9]", 20)
     'read → [1… 7, 8, 9]'
     """
-    half = (longest - 1) // 2
+    text, half = masked(text), (longest - 1) // 2
     return text if len(text) <= longest else f"{text[:half]}…{text[len(text) - half :]}"
 
 

@@ -20,7 +20,7 @@ from capsize.cluster.containers.facts import (
     service_of,
 )
 from capsize.cluster.containers.mounted_files import MountedFiles
-from capsize.credentials import note_settings
+from capsize.credentials import note_command, note_settings
 from capsize.masking import add_public
 
 CONFIGURATION = re.compile(r"^/etc/|/(conf|configs?|scripts?|certs?|ssl|tls|secrets|[^/]*\.d)$")
@@ -122,7 +122,8 @@ class Container:
 def read_container(name: str, facts: Facts, files: MountedFiles) -> Container:
     """Return the settings in `facts`; `name` is what the description calls the container."""
     config, host, command = facts["Config"], facts["HostConfig"], command_of(facts)
-    note_settings([command.argv, command.env, config.get("Healthcheck")])
+    note_command(command.argv, command.env)
+    note_settings(config.get("Healthcheck"))
     add_public([name, config["Image"], *host_names(facts)])
     tmpfs = _tmpfs(facts)
     mounts = {

@@ -43,6 +43,7 @@ from capsize.cluster.protocols.program_pool import PooledClient, ProgramPool
 from capsize.cluster.system import LIBFAKETIME, OPTIONAL, System
 from capsize.credentials import note_settings
 from capsize.errors import AdapterError
+from capsize.masking import masked
 
 LEFT_OUT: Mapping[str, str] = {
     **{hook: f"the TOML file has no `{'client.' if hook in REQUESTS else ''}{hook}`" for hook in OPTIONAL},
@@ -355,7 +356,7 @@ class DescribedSystem(System, KeepsClients):
             atexit.unregister(kill)
         if process.returncode:
             last = (output.decode(errors="replace").strip().splitlines() or ["it printed nothing"])[-1]
-            raise AdapterError(f"`{shlex.join(argv)}` ended with code {process.returncode}: {last[:300]}")
+            raise AdapterError(f"`{shlex.join(argv)}` ended with code {process.returncode}: {masked(last)[:300]}")
 
     def _values(self, node: Node) -> dict[str, str]:
         """Return the values of the placeholders that name no other node."""

@@ -27,10 +27,11 @@ from capsize.cluster.agent.startable import why_not_startable
 from capsize.cluster.client import Client
 from capsize.cluster.protocols.process_tree import kill_tree
 from capsize.cluster.protocols.stream import Stream
-from capsize.credentials import note_settings
+from capsize.credentials import note_command
 from capsize.errors import AdapterError, DefiniteError, NotLeader
 from capsize.history.operation import Invocation, Reply, RequestId, freeze
 from capsize.history.unknown_replies import UnknownReply
+from capsize.masking import masked
 from capsize.trace.logs.last_error import last_error
 
 MAX_POLL_MS = 2**31 - 1
@@ -90,7 +91,7 @@ def _ok_answer(line: bytes, number: int) -> dict[str, Any] | None:
         answer: Any = json.loads(line)
         answered, kind = answer["id"], answer["type"]
     except (ValueError, KeyError, TypeError):
-        text = line[:200].decode(errors="replace").strip()
+        text = masked(line.decode(errors="replace"))[:200].strip()
         raise NotKnown(f'{text!r} is not a valid answer; expected {{"id": {number}, "type": …}}') from None
     if isinstance(answered, int) and answered < number:
         return None
@@ -193,7 +194,7 @@ class ProgramClient(LineClient):
         self.env = dict(env or {})
         self.argv = tuple(argv)
         self.cwd = cwd
-        note_settings([self.argv[1:], self.env], cwd or Path())
+        note_command(self.argv, self.env, cwd or Path())
         self._process: subprocess.Popen[bytes] | None = None
         self._stderr: IO[bytes] | None = None
         self._buffer = b""

@@ -19,3 +19,4 @@ jobs:
           path: |
             store
             !store/**/latest
+            !store/**/data/*.tar.gz
