@@ -9,9 +9,9 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
 
-from capsize.campaign.matrix import matrix
 from capsize.config import DEFAULT, DEFAULT_RUNS, RunConfig
 from capsize.run.origin.provenance import commit
+from capsize.suite.campaign import matrix
 
 SEEDS = (1, 2, 3)
 RUN_TIMEOUT_S = 1200

@@ -38,11 +38,11 @@ from typing import Any
 from other_load import OtherLoad
 from rediscoveries import ROOT, ask, findings
 
-from capsize.campaign.matrix import matrix
 from capsize.cluster.fetch.packages import once
 from capsize.cluster.fetch.toolchains import GO_ENVIRONMENT, build_go, go_command
 from capsize.config import DEFAULT_RUNS, RunConfig
 from capsize.errors import AdapterError
+from capsize.suite.campaign import matrix
 
 HERE = ROOT / "bench" / "planted"
 FIGURES = HERE / "figures"

@@ -63,13 +63,16 @@ class Schedule:
     seed: int
     crash_points: KnownPoints | None = field(default=None, kw_only=True, hash=False)
     """What earlier runs have seen and tried, so that this one prefers other points."""
+    every_node: bool = field(default=False, kw_only=True)
+    """Whether each voter leads and answers at the end."""
 
     def to_text(self) -> str:
         """Return the schedule as JSON, with one step on each line."""
         lines = ",\n  ".join(json.dumps(step.to_json()) for step in self.steps)
         body = f"\n  {lines}\n" if lines else ""
         known = "" if self.crash_points is None else f', "crash_points": {json.dumps(self.crash_points.to_json())}'
-        return f'{{"version": {VERSION}, "seed": {self.seed}, "steps": [{body}]{known}}}\n'
+        ending = ', "every_node": true' if self.every_node else ""
+        return f'{{"version": {VERSION}, "seed": {self.seed}, "steps": [{body}]{known}{ending}}}\n'
 
     def only(self, steps: Sequence[Step]) -> Schedule:
         """Return the schedule with these steps, without those that would wait for a missing step.
@@ -315,7 +318,7 @@ def parse(text: str, *, where: str, nodes: Sequence[str] = ()) -> Schedule:
     if isinstance(seed, bool) or not isinstance(seed, int):
         raise UsageError(f"{where}: seed is {seed!r}; expected a whole number")
     known = KnownPoints.from_json(data["crash_points"]) if "crash_points" in data else None
-    return Schedule(by_time(_linked(steps, where)), seed, crash_points=known)
+    return Schedule(by_time(_linked(steps, where)), seed, crash_points=known, every_node=data.get("every_node") is True)
 
 
 def _convert_old_weather(item: Mapping[str, Any]) -> Mapping[str, Any]:

@@ -66,7 +66,7 @@ def check_stored_run(
     run, limit = read_json(folder / RUN), budget or Budget()
     if not is_simulated(run):
         evidence = _load_evidence(folder, run, workload, checker, limit)
-        why = missing_evidence(run)
+        why = missing_evidence(run, folder)
         if why is None:
             return conclude(run_checkers(evidence), on_verdict=on_verdict, finds_causes=finds_causes)
         own = [] if evidence.workload is None else evidence.workload.judges()

@@ -11,7 +11,7 @@ import shlex
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from capsize.analysis import coverage_gaps, library_verdict, raft_checks, scenario_checklist, scenario_results
+from capsize.analysis import coverage_gaps, raft_checks, scenario_checklist, scenario_results
 from capsize.analysis.conclusion import CheckResults
 from capsize.analysis.evidence import Evidence
 from capsize.analysis.simulation import invariants as simulated_invariants
@@ -192,7 +192,6 @@ def _list_untested(evidence: Evidence) -> list[Verdict]:
         {fault.name.partition("@")[0] for fault in timeline.faults.values() if fault.landed},  # without its role
         replaced=not reads & history.asked or was_asked(history, reads),
         majority_lost_power=coverage_gaps.power_loss_hit_majority(timeline.landed(), len(evidence.nodes)),
-        simulated=library_verdict.was_simulated(evidence.folder),
         unverified=coverage_gaps.has_unverified_snapshots(timeline.faults.values()),
     )
     return [verdict]
@@ -222,7 +221,6 @@ CHECKERS: Mapping[str, Row] = {
     "repeated-answers": Row(lambda evidence: check_repeated_answers(evidence.history)),
     "revisions": Row(_check_revisions),
     "alarms": Row(_check_alarms),
-    "library": Row(lambda evidence: [library_verdict.check_library(evidence.folder)]),
     "upgrade": Row(lambda evidence: describe_upgrade(evidence.run, evidence.timeline, evidence.nodes)),
     scenario_results.FIGURE: Row(lambda evidence: scenario_checklist.list_scenarios(evidence.timeline, evidence.run)),
     "untested": Row(_list_untested),

@@ -53,10 +53,14 @@ def conclude(results: CheckResults, *, on_verdict: OnVerdict | None = None, find
 
             anomalies = tuple(with_group_of_key(anomaly, results.history) for anomaly in verdict.anomalies)
             verdict = replace(verdict, anomalies=anomalies)
-        verdict = _with_failed_scenarios(verdict, evidence)
     if finds_causes:
         verdict = _with_assumptions(verdict, results)
-    return _diagnose(verdict, results.history, evidence)
+    verdict = _diagnose(verdict, results.history, evidence)
+    if evidence is None:
+        return verdict
+    from capsize.analysis.scenario_checklist import with_failure
+
+    return with_failure(verdict)
 
 
 def explain(results: CheckResults) -> Verdict:
@@ -84,12 +88,6 @@ def explain(results: CheckResults) -> Verdict:
         return verdict
     assert with_reasons.valid == verdict.valid
     return with_reasons
-
-
-def _with_failed_scenarios(verdict: Verdict, evidence: Evidence) -> Verdict:
-    from capsize.analysis.scenario_checklist import with_failures
-
-    return with_failures(verdict, evidence.timeline, evidence.run)
 
 
 def _with_assumptions(verdict: Verdict, results: CheckResults) -> Verdict:

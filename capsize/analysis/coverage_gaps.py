@@ -90,14 +90,12 @@ def find_untested(
     *,
     replaced: bool = True,
     majority_lost_power: bool = True,
-    simulated: bool = False,
     unverified: bool = False,
 ) -> Verdict:
     """Return a verdict with figures only: the `possible` faults of run.json whose category has no `landed` fault.
 
     `replaced`: whether clients read from a leader that was cut off, after others had changed what they read.
     `majority_lost_power`: at once; otherwise the other nodes still have what was not synced.
-    `simulated`: whether the system's Raft library was simulated beside the run.
     `unverified`: whether snapshots were requested, but no status showed where a log begins.
     """
     traits = frozenset[str]().union(*(traits_of(name) for name in landed))
@@ -108,7 +106,7 @@ def find_untested(
     possible = [name for name in map(str, run.get("possible") or ()) if name in FAULT_CATEGORIES]
     faults = [name for name in possible if FAULT_CATEGORIES[name].trait not in traits]
     states: Mapping[str, Any] = run.get("unreached") or {}
-    library = "" if simulated else str(run.get("library") or "")
+    library = str(run.get("library") or "")
     hooks: Sequence[Mapping[str, Any]] = run.get("missing_hooks") or ()
     unverified = unverified and "missing_hooks" in run  # only a user can add the field
     if not (faults or states or library or hooks or unverified):

@@ -7,7 +7,7 @@ a campaign, passes only if all its anomalies are ignored: it must still fail for
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
@@ -72,15 +72,15 @@ class Ignored:
         return f"{names}; {rest}: exit code {self.exit_code}"
 
     @classmethod
-    def of(cls, verdict: Verdict, ignore: Sequence[str], *, is_coverage_excused: bool = False) -> Ignored:
+    def of(cls, verdict: Verdict, ignore: Sequence[str], *, excused: Collection[str] = ()) -> Ignored:
         """Return the result for `verdict`. If nothing else is wrong, the other checks decide: valid or unknown.
 
-        `is_coverage_excused` leaves out the coverage, as when a further cluster has played what this one left.
+        `excused` names the checkers whose doubts about the coverage do not count.
         """
         if verdict.valid is not False:
             return cls((), (), verdict.exit_code)
         rest = {axis: Finding(verdict.apart_from_anomalies(axis)) for axis in verdict.axes}
-        if is_coverage_excused:
+        if excused and all(checker in excused for _, checker in verdict.reasons(Axis.COVERAGE)):
             rest[Axis.COVERAGE] = Finding(True)
         problems = [(anomaly.name, names_of(anomaly)) for anomaly in verdict.anomalies]
         if Axis.LIVENESS in rest and rest[Axis.LIVENESS].valid is False:

@@ -1,4 +1,4 @@
-"""Reads from a run's files which scenarios passed, failed or were missed, on its own cluster and on the others."""
+"""Reads from a test's files which of its scenarios passed or were missed."""
 
 from __future__ import annotations
 
@@ -6,68 +6,31 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
-from capsize.analysis.failed_scenarios import mark_failures
-from capsize.analysis.scenario_results import (
-    FIGURE,
-    Outcome,
-    ScenarioResult,
-    Unplayed,
-    combine,
-    figure_of,
-    results_of,
-    results_of_lists,
-)
-from capsize.diagnosis.suspect_scenarios import with_time
+from capsize.analysis.ignoring import DID_NOT_RECOVER, finding_name
+from capsize.analysis.scenario_results import FIGURE, Outcome, ScenarioResult, Unplayed, combine, figure_of, results_of
 from capsize.history.cluster.scenarios import EVERY_NODE, LACKS, is_reached
 from capsize.history.cluster.timeline import SCENARIO, RecordedFault, Timeline
 from capsize.history.json_object import JsonObject
-from capsize.history.verdict import Axis, Finding, Verdict, most_severe, validity_name
-from capsize.trace.clocks.origin import recorded_origin_ns
+from capsize.history.verdict import Axis, Finding, Verdict
 
-CLUSTER = "cluster"
-"""In run.json, if the run may take several clusters: the `number` of this one, and its `scenarios`.
-
-`is_again` says that it only plays scenarios again, `is_early` that it ended during them, and `problem` why it could
-not take the next one.
-"""
-CLUSTERS = "clusters"
-"""In the run.json that gives the verdict: the `number`, `folder`, `options` and `results` of each cluster."""
-UNFINISHED = "unfinished"
-"""In the same run.json: why no further cluster played what was left."""
-SECOND_CLUSTER = "second_cluster"
-"""In a run.json of release 0.10: the scenarios that a second cluster `reached`, or its `problem`."""
+PROBLEM = "problem"
+"""In run.json and in the figure: why the cluster could take no further scenario."""
 ENDED = "the run ended first"
-MISSED_AGAIN = "missed_again"
-"""In the figure: true if the cluster only played scenarios again, and reached none of them."""
 
 
 def list_scenarios(timeline: Timeline, run: Mapping[str, Any]) -> list[Verdict]:
-    """Return a verdict whose figures are the checklist, as yet without failures; none for a run without scenarios.
+    """Return a verdict whose figures are the checklist, as yet without failures; none for a test without scenarios.
 
-    The verdict is unknown if the cluster did not recover from a scenario, if it reached none of those that it played
-    again, or if a further cluster was needed and did not run.
+    The verdict is unknown if the cluster did not recover from a scenario.
     """
-    facts = JsonObject.of(run)
-    cluster, second = facts.child(CLUSTER), facts.child(SECOND_CLUSTER)
     recorded = [fault for fault in timeline.faults.values() if fault.step == SCENARIO]
-    results = [_result(fault, timeline) for fault in recorded if fault.name != EVERY_NODE]
-    unrecorded = [name for name in cluster.texts("scenarios") if all(fault.name != name for fault in recorded)]
-    results += [ScenarioResult(name, Outcome.MISSED, ENDED, unplayed=Unplayed.ENDED) for name in unrecorded]
-    results += results_of_lists({**second, "impossible": facts.child("unplayable")}, is_valid=True)
-    results = [replace(result, cluster=cluster.whole("number") or 1) for result in combine(results)]
-    figures = figure_of(results)
+    figures = figure_of(combine(_result(fault, timeline) for fault in recorded if fault.name != EVERY_NODE))
     for fault in recorded:
         if fault.name == EVERY_NODE:
             figures["every_node"] = dict(fault.detail("probe")) if fault.landed else {"reason": _reason(fault)}
-    if second.texts("reached"):
-        figures[SECOND_CLUSTER] = dict(second)
-    problems = [cluster.text("problem"), facts.text(UNFINISHED), second.text("problem")]
-    if cluster.get("is_again") is True and all(result.outcome == Outcome.MISSED for result in results):
-        figures[MISSED_AGAIN] = True
-        problems.append("this cluster reached none of the scenarios that it played again")
-    because = tuple(filter(None, problems))
-    axes = {Axis.COVERAGE: Finding("unknown", because)} if because else {}
-    return [Verdict(FIGURE, axes, figures=figures)] if axes or any(figures.values()) else []
+    if problem := JsonObject.of(run).text(PROBLEM):
+        return [Verdict(FIGURE, {Axis.COVERAGE: Finding("unknown", (problem,))}, figures={**figures, PROBLEM: problem})]
+    return [Verdict(FIGURE, {}, figures=figures)] if recorded else []
 
 
 def _result(scenario: RecordedFault, timeline: Timeline) -> ScenarioResult:
@@ -90,6 +53,8 @@ def _result(scenario: RecordedFault, timeline: Timeline) -> ScenarioResult:
     unplayed = None
     if detail.get("left") is True:
         unplayed = Unplayed.NO_TIME
+    elif detail.get("impossible") is True:
+        unplayed = Unplayed.IMPOSSIBLE
     elif detail.get("ended") is True or _was_cut_short(scenario, timeline):
         unplayed = Unplayed.ENDED
     return replace(result, outcome=Outcome.MISSED, reason=_reason(scenario), unplayed=unplayed)
@@ -106,46 +71,21 @@ def _reason(fault: RecordedFault) -> str:
     return fault.skipped or str(fault.detail("error").get("error", ENDED))
 
 
-def with_failures(verdict: Verdict, timeline: Timeline, run: Mapping[str, Any]) -> Verdict:
-    """Return the verdict on a cluster with its failures in the checklist, and the results of other clusters."""
-    if FIGURE not in verdict.figures:
+def with_failure(verdict: Verdict) -> Verdict:
+    """Return the verdict with a checklist in which no scenario of a failed or undecided test has passed.
+
+    A test has one verdict. So its only scenario has failed; of several, `shrink` finds those that matter.
+    """
+    results, safety = results_of(verdict), verdict.axes.get(Axis.SAFETY, Finding(True))
+    if not results or (verdict.valid is not False and safety.valid is True):
         return verdict
-    cluster = JsonObject.of(run).child(CLUSTER)
-    timed = tuple(with_time(anomaly, recorded_origin_ns(run)) for anomaly in verdict.anomalies)
-    marked = mark_failures(results_of(verdict), replace(verdict, anomalies=timed), timeline, cluster)
-    results = [replace(result, cluster=cluster.whole("number") or 1) for result in marked]
-    return with_other_clusters(_with_figures(verdict, figure_of(results)), run)
-
-
-def with_other_clusters(verdict: Verdict, run: Mapping[str, Any]) -> Verdict:
-    """Return the verdict on one cluster with the checklist of the whole run, if its run.json lists the clusters."""
-    facts = JsonObject.of(run)
-    clusters, number = facts.children(CLUSTERS), facts.child(CLUSTER).whole("number")
-    if not clusters:
-        return verdict
-    results: list[ScenarioResult] = []
-    for cluster in clusters:
-        is_this = cluster.whole("number") == number
-        own = results_of(verdict) if is_this else list(map(ScenarioResult.from_json, cluster.children("results")))
-        alone = cluster.text("alone")
-        has_passed = any(each.name == alone and each.outcome == Outcome.PASSED for each in own)
-        if has_passed and cluster.text("verdict") == validity_name(True):  # the last checks may have been cut short
-            results = [replace(each, passes_alone=True) if each.name == alone else each for each in results]
-        results += own
-    figures = figure_of(combine(results))
-    figures[CLUSTERS] = [{key: value for key, value in cluster.items() if key != "results"} for cluster in clusters]
-    if facts.text(UNFINISHED):
-        figures[UNFINISHED] = facts.text(UNFINISHED)
-    return _with_figures(verdict, figures)
-
-
-def with_doubt(verdict: Verdict, reason: str) -> Verdict:
-    """Return the verdict as `list_scenarios` will make it, now that its run.json says why the run is unfinished."""
-    coverage = verdict.axes.get(Axis.COVERAGE, Finding(True))
-    because = tuple(dict.fromkeys((*coverage.because, reason)))
-    doubt = Finding(most_severe([coverage.valid, "unknown"]), because, {**coverage.checkers, reason: FIGURE})
-    return replace(verdict, axes={**verdict.axes, Axis.COVERAGE: doubt})
-
-
-def _with_figures(verdict: Verdict, figures: Mapping[str, Any]) -> Verdict:
-    return replace(verdict, figures={**verdict.figures, FIGURE: {**verdict.figures.get(FIGURE, {}), **figures}})
+    if verdict.valid is False and len(results) == 1:
+        lead = next(iter(verdict.anomalies), None)
+        failure = replace(results[0], outcome=Outcome.FAILED, reason=None, unplayed=None)
+        known_bug = None if lead is None or lead.known_bug is None else lead.known_bug.name
+        results = [replace(failure, anomaly=finding_name(lead) if lead else DID_NOT_RECOVER, known_bug=known_bug)]
+    else:
+        reason = "its test has failed" if verdict.valid is False else next(iter(safety.because), None)
+        has_ended = (Outcome.PASSED, Outcome.WITHOUT_EVIDENCE)
+        results = [replace(r, outcome=Outcome.UNKNOWN, reason=reason) if r.outcome in has_ended else r for r in results]
+    return replace(verdict, figures={**verdict.figures, FIGURE: {**verdict.figures[FIGURE], **figure_of(results)}})

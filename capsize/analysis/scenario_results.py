@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import MISSING, dataclass, fields
 from enum import StrEnum
 from typing import Any
@@ -11,7 +11,6 @@ from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Verdict
 
 FIGURE = "scenarios"
-NO_TIME = "no time was left"
 
 
 class Outcome(StrEnum):
@@ -29,19 +28,18 @@ class Unplayed(StrEnum):
 
     NO_TIME = "no-time"
     ENDED = "ended"
-    """Its cluster ended first."""
+    """Its test ended first."""
     IMPOSSIBLE = "impossible"
 
 
 @dataclass(frozen=True, slots=True)
 class ScenarioResult:
-    """One line of the checklist. `name` is None for a failure that belongs to no scenario."""
+    """One line of the checklist. `name` is None for the failure of a test that is no single scenario."""
 
     name: str | None
     outcome: Outcome
     reason: str | None = None
     """Why it failed, is unknown, or was missed."""
-    cluster: int = 1
     seconds: float = 0.0
     is_reached: bool = False
     unplayed: Unplayed | None = None
@@ -55,12 +53,6 @@ class ScenarioResult:
     anomaly: str | None = None
     """The name of its failure, as `--ignore` takes it. Failures with the same name are grouped."""
     known_bug: str | None = None
-    is_before_faults: bool = False
-    """Whether its failure came before the cluster's first fault."""
-    is_in_doubt: bool = False
-    """Whether its failure showed before it had done anything, or when it was over, and its cluster did more."""
-    passes_alone: bool = False
-    """Whether it has then passed on a cluster of its own."""
 
     def to_json(self) -> dict[str, Any]:
         """Return the fields that differ from their defaults."""
@@ -75,7 +67,6 @@ class ScenarioResult:
             stored.text("name") or None,
             next((each for each in Outcome if each == stored.text("outcome")), Outcome.UNKNOWN),
             stored.text("reason") or None,
-            stored.whole("cluster") or 1,
             stored.number("seconds") or 0.0,
             stored.get("is_reached") is True,
             next((each for each in Unplayed if each == stored.text("unplayed")), None),
@@ -86,9 +77,6 @@ class ScenarioResult:
             stored.get("wants_snapshots") is True,
             stored.text("anomaly") or None,
             stored.text("known_bug") or None,
-            stored.get("is_before_faults") is True,
-            stored.get("is_in_doubt") is True,
-            stored.get("passes_alone") is True,
         )
 
 
@@ -144,21 +132,4 @@ def describe_lack(lacks: Sequence[str]) -> str:
 
 def results_of(verdict: Verdict) -> list[ScenarioResult]:
     """Return the checklist of a verdict."""
-    figure = JsonObject.of(verdict.figures.get(FIGURE))
-    if "results" in figure:
-        return list(map(ScenarioResult.from_json, figure.children("results")))
-    return results_of_lists(figure, is_valid=verdict.valid is True)
-
-
-def results_of_lists(figure: Mapping[str, Any], *, is_valid: bool) -> list[ScenarioResult]:
-    """Return the results in a figure of release 0.10, which does not say which scenario has failed."""
-    lists = JsonObject.of(figure)
-    outcome, reason = (Outcome.PASSED, None) if is_valid else (Outcome.UNKNOWN, "reached, but the run is not valid")
-    results = [ScenarioResult(name, outcome, reason, is_reached=True) for name in lists.texts("reached")]
-    results += [ScenarioResult(name, Outcome.MISSED, str(why)) for name, why in lists.child("not_reached").items()]
-    results += [
-        ScenarioResult(name, Outcome.MISSED, NO_TIME, unplayed=Unplayed.NO_TIME) for name in lists.texts("left")
-    ]
-    for name, why in lists.child("impossible").items():
-        results.append(ScenarioResult(name, Outcome.MISSED, str(why), unplayed=Unplayed.IMPOSSIBLE))
-    return results
+    return list(map(ScenarioResult.from_json, JsonObject.of(verdict.figures.get(FIGURE)).children("results")))

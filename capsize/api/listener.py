@@ -7,8 +7,10 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
+    from capsize.history.suite_record import ResultRow
     from capsize.run.output.progress_listener import RunProgress
     from capsize.run.runner import Finished
+    from capsize.suite.conclusion import FinishedRun
 
 
 class Listener:
@@ -26,11 +28,15 @@ class Listener:
     def show(self, progress: RunProgress) -> None:
         """Receive the state of a real run, a few times a second: its `phase`, `elapsed_s` and `leader`."""
 
-    def cluster_failed(self, run: Finished) -> None:
-        """Receive the `verdict` and `folder` of an invalid cluster, before the run goes on with a new one."""
+    def test_failed(self, row: ResultRow, test: Finished) -> None:
+        """Receive the result of a failed test, with its `verdict` and `folder`, while the run goes on."""
+        self.cluster_failed(test)
 
-    def finished(self, run: Finished) -> None:
-        """Receive the `verdict` and `folder` of a real run while its cluster is still being removed."""
+    def cluster_failed(self, run: Finished) -> None:
+        """Receive only the `verdict` and `folder` of such a test."""
+
+    def finished(self, run: FinishedRun) -> None:
+        """Receive the `verdict` and `folder` of a real run, before its last hosts are removed."""
 
 
 @contextmanager

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import shlex
 import sys
-import time
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -17,15 +16,20 @@ from capsize.api.run_config import RunOptions, config_of_options
 from capsize.api.stored import Run
 from capsize.class_loader.scope import isolated
 from capsize.config import RunConfig
-from capsize.report.text import not_tested, unchecked
+from capsize.errors import UsageError
 
 if TYPE_CHECKING:
-    from capsize.run.runner import Finished
+    from capsize.suite.selection import Selection
 
 
 @isolated
 def run(
     *,
+    select: Names = (),
+    last_failed: bool = False,
+    shard: str | None = None,
+    at_least: float | None = None,
+    workers: int | str = "auto",
     ignore: Names = (),
     store: AnyPath = "store",
     junit: AnyPath | None = None,
@@ -33,18 +37,25 @@ def run(
     listener: Listener | None = None,
     **options: Unpack[RunOptions],
 ) -> Run:
-    """Test a real cluster once, like `capsize run`. The cluster is removed before this returns or raises."""
-    from capsize.run.plan.upgrade import require_upgrade_fault
+    """Test real clusters, like `capsize run`. All are removed before this returns or raises.
+
+    `select` is `-k`, and `at_least` is `--for`, in seconds.
+    """
+    from capsize.suite.selection import Selection
 
     listener = listener or Listener()
     with called_by(listener):
         config = config_of_options(options)
-        require_upgrade_fault(config)
+        if at_least is not None and (not config.has_default_faults or "time_limit_s" in config.given):
+            raise UsageError("--for: it adds tests to a whole default run; leave out --faults and --time-limit")
         return run_once(
             config,
             Path(store),
             listener,
             title=f"capsize run {config.workload}",
+            selection=Selection(name_list(select), last_failed, shard),
+            for_s=at_least,
+            workers=str(workers),
             ignore=name_list(ignore),
             junit=optional_path(junit),
             summary=optional_path(summary),
@@ -57,39 +68,46 @@ def run_once(
     listener: Listener,
     *,
     title: str,
+    selection: Selection | None = None,
+    for_s: float | None = None,
+    workers: str = "1",
     ignore: Sequence[str] = (),
     junit: Path | None = None,
     summary: Path | None = None,
 ) -> Run:
-    """Run `config`, and write the files for CI under `title`."""
-    from capsize.campaign.matrix import LIBRARY_MODULE
-    from capsize.run.runner import run as execute
+    """Run `config`, and write the files for CI under `title`. Raises CapsizeError if no test could start."""
+    from capsize.api.run_delivery import RunDelivery
+    from capsize.campaign.workers import open_workers
+    from capsize.run.interrupts import EndedEarly
+    from capsize.suite.playing import PlayTest
+    from capsize.suite.preparation import Preparation
+    from capsize.suite.runs import Runs
+    from capsize.suite.selection import Selection
+    from capsize.suite.suite import Suite
 
     ci_output.refuse_foreign(junit, summary)
-    began_s = time.monotonic()
-
-    def deliver(finished: Finished) -> None:
-        case = ci_output.of_run(finished.config, finished, time.monotonic() - began_s, ignore=ignore)
-        note = "; ".join(filter(None, [*unchecked(finished.verdict), not_tested(finished.verdict)]))
-        ci_output.deliver([case], listener, title=title, repeat="", junit=junit, summary=summary, note=note)
-        listener.finished(finished)
-
+    config = replace(config, ignores_anomalies=bool(ignore))
     argv = sys.argv if listener.is_command else shlex.split(config.command())
-    finished = execute(
-        replace(config, ignores_anomalies=bool(ignore)),
-        store,
-        argv=argv,
-        listener=listener,
-        on_finished=deliver,
-        on_failure=listener.cluster_failed,
-        ignore=ignore,
-        library_module=LIBRARY_MODULE,
-    )
+    with RunDelivery(listener, title=title, junit=junit, summary=summary) as delivery:
+        listing, task = Preparation(listener.log).listing(config), PlayTest(store, tuple(argv), tuple(ignore))
+        suite = Suite(listing, task, selection=selection or Selection(), for_s=for_s)
+        is_here = suite.is_single and "://" not in workers
+        with open_workers("1" if is_here else workers, listener.log, clusters=[config], overbook=True) as pool:
+            interruption = Runs([suite], delivery).play(pool)
+        if suite.error is not None:
+            raise suite.error
+        ((record, finished),) = delivery.runs
+        if finished is None and interruption.by:
+            raise EndedEarly(f"interrupted by {interruption.by} before the load began; nothing is left running")
+        if finished is None:
+            reasons = "; ".join(f"{row.name}: {row.reason}" for row in record.tests[:3])
+            raise UsageError(f"no selected test applies: {reasons}")
     return Run(
-        exit_code=finished.ignored(ignore).exit_code,
+        exit_code=finished.exit_code,
         verdict=finished.verdict,
         folder=finished.folder.absolute(),
         report=finished.report and finished.report.absolute(),
-        seed=finished.config.seed,
-        repeat=finished.config.command(),
+        seed=config.seed,
+        repeat=record.repeat,
+        tests=record.tests,
     )

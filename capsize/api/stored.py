@@ -11,6 +11,7 @@ from capsize.errors import StoreError
 from capsize.history.formats.jsonl import load_history
 from capsize.history.operation import Operation
 from capsize.history.store import HISTORY, REPORT, run_folder
+from capsize.history.suite_record import ResultRow
 from capsize.history.verdict import Verdict
 from capsize.report.stored_run import StoredRun
 
@@ -29,6 +30,8 @@ class Run(Result):
     """The seed of its faults and requests."""
     repeat: str
     """The command that repeats the run."""
+    tests: tuple[ResultRow, ...] = field(default=(), repr=False)
+    """From `run`: each test with its `name`, `result`, `reason` and `seconds`. `folder` is the one that decides."""
 
     def operations(self) -> list[Operation]:
         """Read the clients' operations from the history. Each has `f`, `key`, `value`, `outcome` and `result`."""

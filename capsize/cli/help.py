@@ -8,7 +8,7 @@ import click
 
 EXAMPLES: Mapping[str, Mapping[str, str]] = {
     "run": {
-        "": "the built-in Raft under the default faults",
+        "": "all tests, on the built-in Raft",
         "--system system.toml": "your own server",
         "--system etcd --faults kill,partition": "etcd under two kinds of faults",
     },
@@ -89,7 +89,7 @@ GROUPS: Mapping[str, str] = {
     "What to test": "--system --bin --core --opt --then --mutant --versions --option",
     "How to read": "--format --field --word --read",
     "What to check": "--model --level --checker --budget --twice --only",
-    "Runs": "--seed --for --runs --rounds --minutes --time-limit --stop-at-anomaly",
+    "Runs": "-k --last-failed --shard --seed --for --runs --rounds --minutes --time-limit --stop-at-anomaly",
     "Clients": "--workload --skip-operations --concurrency --rate --operations --timeout",
     "Faults": "--faults --skip-faults --schedule --trial --scripts --scenario --profile --mix --fault-interval "
     "--fault-duration --quiet-start --quiet-period --quorum --recovery-timeout",
@@ -100,7 +100,7 @@ GROUPS: Mapping[str, str] = {
 }
 """Heading -> its options, in the order of the help."""
 COMMON: Mapping[str, str] = {
-    "run": "--system --opt --seed --time-limit --stop-at-anomaly --workload --timeout --faults --nodes --backend "
+    "run": "--system --opt -k --last-failed --for --seed --workload --timeout --faults --backend --workers "
     "--ignore --junit",
     "campaign": "--system --opt --seed --runs --workload --timeout --faults --nodes --backend --workers --ignore "
     "--junit",

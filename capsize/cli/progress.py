@@ -18,7 +18,7 @@ from capsize.api.listener import Listener
 from capsize.cli.streams import adapters_print_to_stderr
 from capsize.run.output.progress_listener import Phase, RunProgress
 from capsize.text.formatting import terminal_line
-from capsize.text.progress_lines import SharedLine, WarningLine
+from capsize.text.progress_lines import ResultLine, SharedLine, WarningLine
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -145,9 +145,20 @@ class Progress(Listener):
         self._stop_drawing()
         self._answer(text)
 
+    def answer_and_go_on(self, text: str) -> None:
+        """Print a part of the answer to stdout, above the progress."""
+        if self._live is not None:
+            self._live.update("", refresh=True)
+            self._live.stop()
+        self._answer(text)
+        if self._live is not None:
+            self._live.start()
+
     def log(self, text: str) -> None:
         """Print a line. Lines about the backend, which all runs of a campaign share, are printed once."""
         if self._quiet and not isinstance(text, WarningLine):
+            return
+        if isinstance(text, ResultLine) and self._live is not None:
             return
         if isinstance(text, SharedLine):
             if text in self._backend_lines:
@@ -165,6 +176,8 @@ class Progress(Listener):
             return
         if self._live is not None:
             self._live.update(self._table(progress), refresh=True)
+            return
+        if progress.tests is not None:  # each test prints its own line
             return
         if _stage(progress) != self._stage:
             self._stage, self._printed_s = _stage(progress), progress.elapsed_s
@@ -193,6 +206,12 @@ class Progress(Listener):
         from rich.text import Text
 
         head = Table.grid(padding=(0, 1))
+        if progress.tests is not None:
+            ended, tests = progress.tests
+            total, completed = (progress.time_limit_s, progress.elapsed_s) if progress.time_limit_s else (tests, ended)
+            text = f"{ended}/{tests} tests · {progress.elapsed_s:.0f} s · {', '.join(progress.active)}"
+            head.add_row(ProgressBar(total, completed, width=24), Text(text, no_wrap=True, overflow="ellipsis"))
+            return head
         done = min(progress.elapsed_s, progress.time_limit_s)
         stage = Text(f"{_stage(progress):<9}")
         if progress.scenario is not None:

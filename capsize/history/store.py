@@ -2,6 +2,7 @@
 
 store/latest -> register/20261123T101502Z-s7
 store/register/latest -> 20261123T101502Z-s7
+store/suites/20261123T101502Z-s7.json
 store/campaigns/20261123T101502Z-s7.json
 store/register/20261123T101502Z-s7/  run.json history.jsonl schedule.json verdict.json report.html capsize.log nodes/
 """
@@ -48,6 +49,9 @@ INDEX = "index.html"
 CAMPAIGNS = "campaigns"
 """The folder of the campaigns' files; it contains no runs."""
 _RUN_NAME = re.compile(r"\d{8}T\d{6}Z-s\d")
+SUITES = "suites"
+"""The folder with the record and the page of each run."""
+MAX_TEST_NAME = 80
 
 
 @contextmanager
@@ -80,17 +84,19 @@ def make_store(store: Path) -> None:
     write_text(store / ".gitignore", "*\n")
 
 
-def new_folder(store: Path, name: str, seed: int, started: datetime) -> Path:
-    """Create a new folder for a run that starts at `started` (UTC), and return it."""
+def new_folder(store: Path, name: str, seed: int, started: datetime, test: str | None = None) -> Path:
+    """Create a new folder for a test that starts at `started` (UTC), and return it. `test` is its name in its run."""
     if name in (LATEST, CAMPAIGNS):
         raise UsageError(f"--name: the store itself has a folder called {name}; choose another name")
-    timestamp = started.strftime("%Y%m%dT%H%M%SZ")
+    stem = f"{started:%Y%m%dT%H%M%SZ}-s{seed}"
+    if test is not None:
+        stem += f"-{re.sub(r'[^a-z0-9]+', '-', test.lower())[:MAX_TEST_NAME].strip('-')}"
     parent = store / name
     make_store(store)
     with store_errors(parent, "make the folder"):
         parent.mkdir(parents=True, exist_ok=True)
     for again in range(1, 1000):
-        folder = parent / (f"{timestamp}-s{seed}" if again == 1 else f"{timestamp}-s{seed}-{again}")
+        folder = parent / (stem if again == 1 else f"{stem}-{again}")
         with store_errors(folder, "make the folder"):
             try:
                 folder.mkdir()

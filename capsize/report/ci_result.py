@@ -30,12 +30,14 @@ class Result:
     ignored: bool = False
     """Whether `--ignore` lets this invalid run pass."""
     skipped: str | None = None
-    """Why a scenario proves nothing: it was missed, or played without evidence."""
+    """Why a test proves nothing: it was skipped, missed, or played without evidence."""
     problem: str | None = None
-    """What is wrong with a scenario. The verdict is that of its cluster, which may have other problems."""
+    """What is wrong with a test, in one line."""
     anomaly: str | None = None
-    scenarios: Sequence[Result] = ()
-    """The result of each scenario of a run."""
+    rule: str | None = None
+    """The rule of Raft that a failed test is for."""
+    tests: Sequence[Result] = ()
+    """The result of each test of a run."""
 
     @property
     def word(self) -> str:
@@ -63,4 +65,5 @@ class Result:
         if self.skipped is not None:
             return []
         lines = [self.error] if self.verdict is None else problems(self.verdict, in_full=MAX_EXPLAINED, rest="")
-        return [visible(line, 2000) for line in lines]
+        rule = [] if self.rule is None else [f"rule: {self.rule}"]
+        return [visible(line, 2000) for line in (*lines, *rule)]

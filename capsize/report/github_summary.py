@@ -39,7 +39,7 @@ def markdown(results: Sequence[Result], *, title: str, repeat: str = "", note: s
             lines += ["", f"<details><summary>{SIGNS[result.word]} {_in_html(result.name)}</summary>", "", "<pre>"]
             lines += [_in_html(line) for line in reasons]
             lines += ["", _in_html(result.repeat), "</pre>", "</details>"]
-        lines += _scenario_table(result)
+        lines += _test_table(result)
     if note:
         lines += ["", plain(note)]
     if repeat:
@@ -50,18 +50,18 @@ def markdown(results: Sequence[Result], *, title: str, repeat: str = "", note: s
     return text
 
 
-def _scenario_table(result: Result) -> list[str]:
-    if not result.scenarios:
+def _test_table(result: Result) -> list[str]:
+    if not result.tests:
         return []
     fold = "<details open>" if result.word == "invalid" else "<details>"
     lines = [
         "",
-        f"{fold}<summary>Scenarios: {_in_html(result.name)}</summary>",
+        f"{fold}<summary>Tests: {_in_html(result.name)}</summary>",
         "",
-        "| | scenario | |",
+        "| | test | |",
         "|---|---|---|",
     ]
-    for each in result.scenarios:
+    for each in result.tests:
         sign = SIGNS.get(each.word, "–")
         lines.append(f"| {sign} {each.word} | {plain(each.name)} | {plain(each.headline)} |")
     return [*lines, "", "</details>"]

@@ -1,7 +1,7 @@
-"""JUnit XML for Jenkins, GitLab, GitHub and other CI systems: one test case for each run, and for each scenario.
+"""JUnit XML for Jenkins, GitLab, GitHub and other CI systems: one test case for each run, and for each of its tests.
 
 An invalid run is a failure. An unknown verdict and a run that could not start are errors, so neither is green.
-A run that passes by `--ignore` is skipped. So is a scenario that was missed, or played without evidence.
+A run that passes by `--ignore` is skipped. So is a test that was skipped, missed, or played without evidence.
 XML has no escape for control characters; they are written as in JSON.
 """
 
@@ -17,7 +17,7 @@ from capsize.text.formatting import visible
 
 def junit_xml(results: Sequence[Result], *, name: str) -> str:
     """Return the XML document for `results`."""
-    cases = [case for result in results for case in (result, *result.scenarios)]
+    cases = [case for result in results for case in (result, *result.tests)]
     words = Counter(case.word for case in cases)
     totals = {
         "tests": str(len(cases)),
@@ -35,7 +35,7 @@ def junit_xml(results: Sequence[Result], *, name: str) -> str:
             {
                 "classname": visible(f"capsize.{result.suite}", 200),
                 "name": visible(result.name, 400),
-                "time": f"{result.seconds:.3f}",
+                "time": f"{0.0 if result.tests else result.seconds:.3f}",  # CI systems add up all cases
             },
         )
         properties = SubElement(case, "properties")
@@ -48,7 +48,8 @@ def junit_xml(results: Sequence[Result], *, name: str) -> str:
             anomalies = () if result.verdict is None else result.verdict.anomalies
             kind = result.anomaly or (anomalies[0].name if anomalies else result.word)
             body = SubElement(case, tag, {"type": visible(kind, 100), "message": result.headline or result.word})
-            body.text = "\n".join(result.reasons())
+            repeat = [f"repeat: {visible(result.repeat, 4000)}"] if result.repeat else []  # GitLab shows no property
+            body.text = "\n".join([*result.reasons(), *repeat])
         if result.word in ("ignored", "skipped"):
             SubElement(case, "skipped", {"message": result.headline}).text = "\n".join(result.reasons())
         if result.report:

@@ -171,25 +171,24 @@ def slow_probe_lines(verdict: Verdict) -> list[str]:
 def warnings(verdict: Verdict, run: Mapping[str, Any]) -> list[str]:
     """Return the remarks without which a valid verdict would promise too much."""
     notes = (low_rate(verdict, run), few_succeeded(verdict, below=FEW_SUCCEEDED), longest_stall(verdict, LONG_GAP_S))
-    return [*_logged_notes(verdict), *(note for note in notes if note)]
+    return [*logged_notes(verdict), *(note for note in notes if note)]
 
 
 def remarks(verdict: Verdict, run: Mapping[str, Any]) -> list[str]:
     """Return the notes on how the faults and the load went."""
     notes = (
-        *_logged_notes(verdict),
+        *logged_notes(verdict),
         *skip_reasons(verdict),
         *missed_faults(verdict),
         low_rate(verdict, run),
         few_succeeded(verdict),
         long_gap(verdict, run),
         longest_stall(verdict),
-        simulated(verdict),
     )
     return [note for note in notes if note]
 
 
-def _logged_notes(verdict: Verdict) -> list[str]:
+def logged_notes(verdict: Verdict) -> list[str]:
     """Return the notes on what the servers showed: leaks and survived panics, excused exits, and odd polls."""
     checkers = ("self-reports", "crashes", "polled-state")
     return [note for name in checkers for note in JsonObject.of(verdict.figures.get(name)).texts("notes")]
@@ -301,16 +300,6 @@ def unchecked(verdict: Verdict) -> list[str]:
 
 def _unchecked(verdict: Verdict) -> list[tuple[str, Any]]:
     return [item for figures in verdict.figures.values() for item in JsonObject.of(figures).child("unchecked").items()]
-
-
-def simulated(verdict: Verdict) -> str:
-    """Return a note on the simulated runs of the system's Raft library beside this run, else ""."""
-    library = JsonObject.of(verdict.figures.get("library"))
-    if library.get("error"):
-        return f"its Raft library was not simulated: {library['error']}"
-    if not library.get("runs") or any(anomaly.name.startswith("library-") for anomaly in verdict.anomalies):
-        return ""
-    return f"its Raft library alone, {library['core']}, was right in {library['runs']} simulated runs"
 
 
 def suspect_client(verdict: Verdict, run: Mapping[str, Any]) -> str:

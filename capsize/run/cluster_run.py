@@ -38,7 +38,6 @@ from capsize.run.clients.client_process import ClientProcesses
 from capsize.run.clients.pool import ClientPool
 from capsize.run.clients.warm_up import warm_up_programs
 from capsize.run.interrupts import Interrupted, Interruption
-from capsize.run.library_process import LibrarySimulation
 from capsize.run.liveness.group_probes import GroupProbes
 from capsize.run.liveness.liveness_mode import LivenessMode
 from capsize.run.liveness.write_probes import Probes, choose_limits
@@ -120,7 +119,6 @@ class ClusterRun:
         self.messages: list[str] = []
         """All messages so far."""
         self._listener = None if listener is None else WatchedListener(listener)
-        self._library: LibrarySimulation | None = None
         self.observer: Observer | None = None
         """Asks the queries whose answers are compared after the load, if the workload has any."""
         self._ready_s = 0.0
@@ -245,7 +243,8 @@ class ClusterRun:
         if isinstance(cluster.system, RunsImages) and (unmet := cluster.system.unmet_needs()):
             self.recorder.nemesis(COPY_LACKS, {"differences": list(unmet)})
         try:
-            store.link_latest(self.record.folder)
+            if self.plan.setup.name is None:  # a run of several tests points the link at the one that decides
+                store.link_latest(self.record.folder)
         except StoreError as error:
             self.log(warning(str(error)))
         self.interruption.gentle = True  # from now on, there is something to check
@@ -310,12 +309,6 @@ class ClusterRun:
         self.observer.ask_empty_cluster(unused_keys(workload) or [0])
 
     # -- load and faults --------------------------------------------------------------------------------------------
-    def simulate_library(self, module: str) -> None:
-        """Let `module` simulate the system's Raft library, if capsize knows it, until the run has ended."""
-        if "library" in self.plan.system.capabilities():
-            self._library = LibrarySimulation(module, self.record.folder)
-            self._stack.callback(self._library.end)
-
     @property
     def failure(self) -> Exception | None:
         """Why the run cannot continue: the history cannot be written, or the backend or the workload broke."""
@@ -477,11 +470,6 @@ class ClusterRun:
         with contextlib.suppress(StoreError):  # the recorder keeps the error; healing must go on
             self.recorder.phase("interrupted", by=by)
         self.log(f"{by}: ending early; healing, checking what was recorded, cleaning up")
-
-    def finish_library(self) -> None:
-        """End the simulation of the library, if one runs."""
-        if self._library is not None:
-            self._library.finish(self.waiter)
 
     def close(self) -> None:
         """Heal, and remove the cluster. Safe at any time, and more than once; bounded in time."""

@@ -19,6 +19,7 @@ from capsize.run.output.record import RunRecord
 from capsize.run.output.results import write_reports
 from capsize.run.phases.ending import Ending
 from capsize.run.plan.planner import ClusterFactory, create_cluster, plan_run
+from capsize.run.plan.setup import Setup
 from capsize.run.scenarios.session import Session
 from capsize.workloads import Workload
 
@@ -55,8 +56,8 @@ class ClusterUnderTest(Session):
     history: LiveHistory
 
     def __init__(self, config: RunConfig, root: Path, *, repeat: str) -> None:
-        without_faults = replace(plan_run(config), schedule=Schedule((), config.seed))
-        self.session = ClusterRun(without_faults, RunRecord(without_faults, root, repeat=repeat))
+        without_faults = replace(plan_run(config, Setup(repeat=repeat)), schedule=Schedule((), config.seed))
+        self.session = ClusterRun(without_faults, RunRecord(without_faults, root))
         super().__init__(self.session)
         self.report: Path | None = None
         """The page of the run, once `finish` has written it."""

@@ -12,7 +12,13 @@ class WarningLine(str):
 
 
 class SharedLine(str):
-    """A line that all runs of a campaign may have in common, so it is printed once."""
+    """A line that all tests may have in common, so it is printed once."""
+
+    __slots__ = ()
+
+
+class ResultLine(str):
+    """The result of one test. A terminal shows a bar instead."""
 
     __slots__ = ()
 
@@ -27,10 +33,10 @@ def backend_line(text: str) -> SharedLine:
     return SharedLine(f"backend   {text}")
 
 
-def options_line(options: Mapping[str, str]) -> SharedLine:
+def options_line(options: Mapping[str, str]) -> str:
     """Return the line with the options of the system that capsize chose."""
     values = " ".join(f"{name}={value}" for name, value in options.items())
-    return SharedLine(f"options   {values}, to reach rare states sooner; --opt overrides them")
+    return f"options   {values}, to reach rare states sooner; --opt overrides them"
 
 
 def left_out_line(text: str) -> SharedLine:

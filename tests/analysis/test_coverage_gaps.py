@@ -17,8 +17,6 @@ from capsize.analysis.coverage_gaps import (
     has_unverified_snapshots,
     power_loss_hit_majority,
 )
-from capsize.campaign.matrix import matrix
-from capsize.cli.commands.run import as_data, as_text
 from capsize.cluster.system import RareState
 from capsize.config import DEFAULT, RunConfig
 from capsize.errors import Refused
@@ -27,6 +25,7 @@ from capsize.history.cluster.fault_table import fault_facts
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.verdict import Axis, Finding, Verdict
 from capsize.nemesis.trigger import BecomesLeader
+from capsize.report import text
 from capsize.report.github_summary import markdown
 from capsize.report.html.page import render
 from capsize.report.text import not_tested
@@ -40,6 +39,7 @@ from capsize.run.plan.planner import (
 )
 from capsize.run.plan.rare_states import find_unreached
 from capsize.run.runner import Finished, run
+from capsize.suite.campaign import matrix
 
 SYSTEM = "fake_cluster:FakeSystem"
 
@@ -66,11 +66,13 @@ def test_a_valid_run_says_everywhere_what_it_did_not_test(tmp_path: Path) -> Non
     assert "3 faults (the adapter lacks the hooks members, add_member and remove_member)" in note
     assert note.endswith(f" · {command} {more}")
     assert finished.verdict.figures["untested"]["brief"].endswith("faults that need more hooks")
-    assert "not tested: cut links" in as_text(finished)
+    assert "not tested: cut links" in text.render(
+        finished.verdict, workload="", seed=7, report=finished.report, repeat=""
+    )
     screen = render(finished.folder).partition("</header>")[0]
     assert "<dt>Not tested</dt><dd>cut links" in screen
     assert f">{command} {more}</code>" in screen
-    assert note in json.dumps(as_data(finished), ensure_ascii=False)
+    assert note in json.dumps(finished.verdict.to_json(), ensure_ascii=False)
     assert mentions(markdown([], title="", note=note), "not tested", "cut links", "power loss")
 
 

@@ -18,7 +18,6 @@ from retry import expect_verdict
 from capsize.analysis.analyze import check_stored_run
 from capsize.analysis.coverage_gaps import traits_of
 from capsize.analysis.known_bugs import with_known_bugs
-from capsize.cli.commands.run import as_text
 from capsize.cluster.known_bugs import KnownBug
 from capsize.cluster.loading.find import installed_systems, load
 from capsize.cluster.node import Node
@@ -35,6 +34,7 @@ from capsize.report.stored_run import StoredRun
 from capsize.report.summary import summarize
 from capsize.report.summary_text import body_lines
 from capsize.report.text import problems
+from capsize.report.text import render as render_text
 from capsize.run.plan.planner import CreatedCluster, RunPlan
 from capsize.run.runner import run as execute
 
@@ -169,7 +169,8 @@ def test_a_run_names_the_bug_of_the_running_release_and_the_check_that_did_not_r
     with load_lasts_until(lambda _: world.writes >= LOSSY_WRITES):
         finished = execute(config, tmp_path, open_backend=place)
     expect_verdict(finished.verdict.valid, False, finished.verdict.axes)
-    terminal, page = (re.split("[\n<]", text) for text in (as_text(finished), render(finished.folder)))
+    screen = render_text(finished.verdict, workload="", seed=7, report=None, repeat="", folder=finished.folder)
+    terminal, page = (re.split("[\n<]", text) for text in (screen, render(finished.folder)))
     for passages in (terminal, page):
         assert any(mentions(passage, "known bug", "old-reads", BUG.title) for passage in passages)
     assert any(mentions(passage, "not checked", "that leases last", "no node granted one") for passage in page)

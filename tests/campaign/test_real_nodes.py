@@ -10,7 +10,6 @@ import pytest
 
 from capsize.api.run_config import run_config
 from capsize.campaign.hunt.session import Hunt, Limits
-from capsize.campaign.matrix import matrix
 from capsize.campaign.testbeds.alarms import anomaly_names, why_unknown
 from capsize.campaign.testbeds.coverage_points import situations
 from capsize.campaign.testbeds.real_nodes import real_nodes
@@ -21,6 +20,7 @@ from capsize.errors import Refused, UsageError
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 from capsize.run.plan.planner import plan_for_backend, plan_run
 from capsize.run.plan.requirements import explain_unfair
+from capsize.suite.campaign import matrix
 
 
 def fault(at_s: float, phase: str, kind: str = "kill", number: int = 1, **more: object) -> dict[str, object]:

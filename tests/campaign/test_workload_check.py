@@ -8,10 +8,10 @@ import pytest
 from fake_cluster import FakeClient, World, cluster_of
 
 from capsize.campaign import matrix
-from capsize.campaign.workload_check import NEEDS_CREATE, find_unusable
 from capsize.config import RunConfig
 from capsize.history.operation import Invocation, Value
 from capsize.run.plan.planner import CreatedCluster
+from capsize.suite.workload_check import NEEDS_CREATE, find_unusable
 
 CONFIG = RunConfig(seed=1, system="fake_cluster:FakeSystem", nodes=3)
 APPLY = FakeClient._apply

@@ -3,34 +3,22 @@
 from __future__ import annotations
 
 import json
-import os
 import re
-import shlex
 import subprocess
 import sys
-from dataclasses import replace
 from pathlib import Path
-from typing import Any
 
 import pytest
 
-from capsize.api.run_config import run_config
-from capsize.campaign.matrix import RunOutcome, matrix
-from capsize.cli import invoke, options
-from capsize.cli.campaign_text import ending, run_line
+from capsize.cli import invoke
 from capsize.cli.commands import COMMANDS, command_line
-from capsize.cli.commands.campaign import not_tested
-from capsize.cli.commands.run import as_text
-from capsize.cli.commands.run import run as run_command
 from capsize.cli.progress import Progress, line
 from capsize.cluster.fetch.announce import announced
-from capsize.config import RunConfig, SchedulePattern
-from capsize.errors import CapsizeError
+from capsize.config import RunConfig
 from capsize.history.store import write_json
-from capsize.history.verdict import Anomaly, Axis, Finding, Validity, Verdict, most_severe_code
+from capsize.history.verdict import most_severe_code
 from capsize.run.output.progress_listener import RunProgress
-from capsize.run.plan.planner import plan_run
-from capsize.run.runner import Finished, OnFinished
+from capsize.suite.campaign import matrix
 from capsize.text.progress_lines import backend_line, left_out_line, warning
 
 
@@ -182,13 +170,6 @@ def test_an_option_goes_to_the_one_system_it_names_or_to_all() -> None:
     assert dict(config.options) == {"version": "3.5.0"}
 
 
-def test_the_lines_of_a_campaign_name_the_system_where_there_are_several() -> None:
-    outcome = RunOutcome(RunConfig(seed=7, system="etcd"), None, CapsizeError("no engine"))
-    told = run_line(outcome, several=True)
-    assert re.search(r"ERROR +etcd · register · seed 7 · .*not run.*no engine", told)
-    assert "etcd · " not in run_line(outcome, several=False)
-
-
 def test_the_gravest_of_several_runs_decides() -> None:
     assert most_severe_code([0, 2, 0], 3) == 2
     assert most_severe_code([2, 1, 255], 3) == 1
@@ -207,27 +188,6 @@ def test_progress_is_plain_lines_without_a_terminal(capsys: pytest.CaptureFixtur
     lines = err.splitlines()
     assert len(lines) == 3
     assert "testing · 5/20 s · 50 ok, 0 refused, 1 unanswered · leader n2 term 4 · faults: kill-leader n3" in lines[0]
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("given", [[], ["--seed", "7"]])
-def test_the_command_of_a_stored_campaign_names_its_seed(
-    given: list[str], monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], tmp_path: Path
-) -> None:
-    kept: list[str] = []
-
-    def execute(configs: list[RunConfig], store: Path, *, argv: list[str], **_: object) -> list[RunOutcome]:
-        kept[:] = [*argv, str(configs[0].seed)]
-        return []
-
-    monkeypatch.setattr("capsize.cli.commands.campaign.execute", execute)
-    words = ["campaign", "--backend", "local", "--store", str(tmp_path), *given]
-    monkeypatch.setattr("sys.argv", ["capsize", *words])
-    invoke(words)
-    *stored, seed = kept
-    assert stored[-2:] == ["--seed", seed]
-    assert stored.count("--seed") == 1
-    assert capsys.readouterr().out.splitlines()[-1].endswith(f"--seed {seed}")
 
 
 def test_the_runs_of_a_campaign_tell_their_place_once(capsys: pytest.CaptureFixture[str]) -> None:
@@ -266,121 +226,6 @@ def test_what_takes_long_is_shown_without_a_run(capsys: pytest.CaptureFixture[st
 def test_the_progress_line_says_what_it_waits_for() -> None:
     waiting = RunProgress(33, 20, "final reads", {"ok": 1}, "n2", None, (), "56 answers from n1, n3")
     assert line(waiting).endswith("leader n2 · waiting for 56 answers from n1, n3")
-
-
-def test_the_last_line_of_a_run_follows_the_removal_of_its_cluster(
-    capfd: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
-) -> None:
-    finished = judged(tmp_path, True)
-
-    def execute(config: RunConfig, store: Path, *, on_finished: OnFinished, **more: Any) -> Finished:
-        os.write(1, b"an adapter prints\n")
-        on_finished(finished)
-        out = capfd.readouterr().out
-        assert out.startswith("VALID    register · seed 7")
-        assert "next" not in out
-        return finished
-
-    monkeypatch.setattr("capsize.run.runner.run", execute)
-    assert invoke(["run", "--store", str(tmp_path)]) == 0
-    assert capfd.readouterr().out.startswith("  next    capsize hunt --for 10m --system raft")
-
-
-def judged(folder: Path, valid: Validity) -> Finished:
-    anomalies = () if valid is True else (Anomaly("lost-write", ("it is gone",), key=1),)
-    return Finished(RunConfig(seed=7), folder, Verdict("register", {Axis.SAFETY: Finding(valid)}, anomalies), None)
-
-
-def stored(folder: Path, config: RunConfig, valid: Validity, name: str = "raft") -> Finished:
-    folder.mkdir()
-    write_json(folder / "run.json", {"config": plan_run(config).config.to_json(), "attributes": {"name": name}})
-    write_json(folder / "verdict.json", {"valid": valid})
-    (folder / "schedule.json").write_text(plan_run(replace(config, faults=("kill",))).schedule.to_text())
-    return replace(judged(folder, valid), config=plan_run(config).config)
-
-
-def test_the_advice_after_a_repair_tests_the_repaired_program_under_the_earlier_faults(tmp_path: Path) -> None:
-    broken = RunConfig(seed=7, time_limit_s=40, options={"mutant": "read.follower_local"})
-    earlier = stored(tmp_path / "1-s7", broken, False)
-    text = as_text(stored(tmp_path / "2-s7", RunConfig(seed=7), True))
-    assert "this seed gave INVALID before" in text
-    (command,) = [shlex.split(line)[1:] for line in text.splitlines() if "--schedule" in line]
-    with run_command.make_context("run", command[2:]) as context:
-        plan = plan_run(run_config(**options.only_given(context.params)))
-    assert "mutant" not in plan.config.options
-    assert (plan.config.schedule, plan.config.time_limit_s) == (str(earlier.folder / "schedule.json"), 40)
-
-
-def test_the_advice_after_a_repair_names_no_run_of_another_system(tmp_path: Path) -> None:
-    stored(tmp_path / "1-s7", RunConfig(seed=7), False, name="another")
-    assert "INVALID before" not in as_text(stored(tmp_path / "2-s7", RunConfig(seed=7), True))
-
-
-@pytest.mark.parametrize(
-    "other", [{"faults": ("partition",)}, {"faults": ()}, {"pattern": SchedulePattern(mix="storm")}]
-)
-def test_the_advice_after_a_repair_names_no_run_with_other_faults(tmp_path: Path, other: dict[str, Any]) -> None:
-    config = RunConfig(seed=7, faults=("kill",))
-    stored(tmp_path / "1-s7", config, False)
-    text = as_text(stored(tmp_path / "2-s7", replace(config, **other), True))
-    assert ("INVALID before" in text, "--schedule" in text) == (False, False)
-
-
-def test_the_advice_after_a_repair_stays_while_the_user_follows_the_earlier_schedule(tmp_path: Path) -> None:
-    schedule = stored(tmp_path / "1-s7", RunConfig(seed=7), False).folder / "schedule.json"
-    valid = stored(tmp_path / "2-s7", RunConfig(seed=7), True)
-    assert "INVALID before" in as_text(replace(valid, config=replace(valid.config, schedule=str(schedule))))
-    (other := tmp_path / "other.json").write_text(plan_run(RunConfig(seed=7, faults=("partition",))).schedule.to_text())
-    assert "INVALID before" not in as_text(replace(valid, config=replace(valid.config, schedule=str(other))))
-
-
-def test_the_next_hunt_skips_what_the_run_had_to_skip(tmp_path: Path) -> None:
-    given = RunConfig(seed=7, skip_faults="kill-all", skip_operations="cas")
-    command = shlex.split(as_text(judged(tmp_path, True), given=given).splitlines()[-1])
-    assert command[-4:] == ["--skip-faults", "kill-all", "--skip-operations", "cas"]
-
-
-def test_the_next_shrink_takes_an_anomaly_that_is_not_ignored(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.chdir(tmp_path)
-    run = judged(tmp_path / "run", False)
-    verdict = replace(run.verdict, anomalies=(*run.verdict.anomalies, Anomaly("stale-read", ("it is old",))))
-    text = as_text(replace(run, verdict=verdict), ignore=["lost-write"])
-    assert text.splitlines()[-1] == "  next    capsize shrink run --anomaly stale-read"
-
-
-def test_a_campaign_ends_with_its_first_failure_and_one_line_on_the_others(tmp_path: Path) -> None:
-    lost = [RunOutcome(RunConfig(seed=seed), judged(tmp_path / "my run", False), None) for seed in (7, 8)]
-    failed = RunOutcome(RunConfig(seed=9), None, CapsizeError("no engine"))
-    head, example, runs, last = ending([*lost, failed], 3, 1, "capsize campaign", [], RunConfig(seed=7))
-    assert (head.startswith("INVALID  it is gone"), example.split()) == (True, ["lost-write", "key", "1"])
-    assert all(part in runs for part in ("2 of 3", "seed 8 lost-write", "seed 9 ERROR"))
-    assert shlex.split(last) == ["next", "capsize", "shrink", str(tmp_path / "my run")]
-    assert "no engine" in ending([failed], 1, 255, "capsize campaign", [], RunConfig(seed=7))[1]
-
-
-def test_after_a_valid_campaign_the_next_step_is_a_hunt_with_only_the_users_options(tmp_path: Path) -> None:
-    given = RunConfig(seed=7, options={"raft.fsync": "off"}, nodes=3, backend="local", time_limit_s=5)
-    valid = RunOutcome(replace(given, options={"fsync": "off", "append_max": "2"}), judged(tmp_path, True), None)
-    head, checked, last = ending([valid], 1, 0, "capsize campaign", [], given)
-    assert checked.startswith("  checked ")
-    assert head.startswith("VALID    campaign")
-    assert last == "  next    capsize hunt --for 10m --system raft --opt fsync=off --nodes 3 --backend local"
-    assert invoke([*last.split()[2:], "--help"]) == 0
-
-
-def test_a_valid_campaign_says_what_it_did_not_test_or_that_nothing_is_left(tmp_path: Path) -> None:
-    def outcome(*left: str) -> RunOutcome:
-        run = judged(tmp_path, True)
-        figures = {"untested": {"faults": list(left)}} if left else {}
-        return RunOutcome(run.config, replace(run, verdict=replace(run.verdict, figures=figures)), None)
-
-    (note,) = not_tested([outcome("kill", "loss"), outcome("loss")], 2)
-    assert str(note).startswith("not tested: lost messages · capsize run")
-    (note,) = not_tested([outcome("kill"), outcome("loss")], 2)
-    assert "every usual kind" in note
-    assert not_tested([outcome("kill")], 2) == []  # a run is missing
-    broken = RunOutcome(RunConfig(seed=7), judged(tmp_path, False), None)
-    assert not_tested([broken, outcome("kill")], 2) == []
 
 
 def test_the_list_of_commands_says_what_their_own_help_says() -> None:

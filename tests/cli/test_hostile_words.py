@@ -10,7 +10,6 @@ from types import SimpleNamespace
 
 import pytest
 
-from capsize.campaign.matrix import execute
 from capsize.cli import invoke
 from capsize.cli.progress import Progress
 from capsize.cluster.backends.nodes_file import Host
@@ -18,6 +17,7 @@ from capsize.config import RunConfig
 from capsize.errors import CapsizeError, UsageError
 from capsize.nemesis.schedule import parse
 from capsize.run.plan.planner import CreatedCluster, RunPlan
+from capsize.suite.campaign import execute
 
 ESCAPES = "\x1b]0;your title\x07\x1b[2J gone"
 

@@ -36,7 +36,7 @@ from capsize.run.plan.planner import (
     plan_for_ready_cluster,
     plan_run,
 )
-from capsize.run.runner import Finished, OnFinished, run
+from capsize.run.runner import Finished, run
 
 pytestmark = [pytest.mark.slow, pytest.mark.realtime]
 
@@ -46,7 +46,7 @@ FAULTS = ("kill-leader", "partition", "pause-disk")
 
 def execute(
     tmp_path: Path, world: World, *, able: tuple[str, ...] = ("processes", "network", "disks"),
-    listener: ProgressListener | None = None, on_finished: OnFinished | None = None, **settings: Any,
+    listener: ProgressListener | None = None, **settings: Any,
 ) -> Finished:  # fmt: skip
     def place(made: RunPlan, label: str) -> CreatedCluster:
         cluster = cluster_of(world, made.system, able)
@@ -55,7 +55,7 @@ def execute(
 
     given: dict[str, Any] = {"seed": 7, "system": ADAPTER, "time_limit_s": 2.0, "faults": FAULTS, "timeout_s": 0.5}
     config = RunConfig(**given | settings)
-    return run(config, tmp_path / "store", open_backend=place, listener=listener, on_finished=on_finished)
+    return run(config, tmp_path / "store", open_backend=place, listener=listener)
 
 
 def test_a_run_under_faults_is_valid_and_leaves_everything_in_the_store(tmp_path: Path) -> None:
@@ -92,32 +92,6 @@ def test_the_cluster_is_removed_while_its_verdict_is_explained(tmp_path: Path, m
     monkeypatch.setattr("capsize.run.output.results.check_stored_run", judge_afterwards)
     verdict = execute(tmp_path, world, faults=(), time_limit_s=1.0).verdict
     expect_verdict(verdict.valid, True, verdict.axes)
-
-
-def test_the_verdict_does_not_wait_for_a_slow_removal(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    known, events = threading.Event(), list[str]()
-
-    def remove_cluster(cluster: object) -> list[str]:
-        events.append("removal waited" if known.wait(240) else "verdict waited")
-        return []
-
-    class Watching:
-        def log(self, text: str) -> None:
-            return
-
-        def show(self, progress: RunProgress) -> None:
-            if progress.phase == "removing the cluster":
-                events.append(progress.phase)
-                known.set()
-
-    monkeypatch.setattr("capsize.run.cluster_run.remove_cluster", remove_cluster)
-    monkeypatch.setattr("capsize.run.cluster_run.SHOW_REMOVAL_AFTER_S", 0.0)
-    finished = execute(
-        tmp_path, World(), faults=(), time_limit_s=1.0, listener=Watching(),
-        on_finished=lambda finished: events.append(f"verdict {finished.verdict.valid}"),
-    )  # fmt: skip
-    expect_verdict(finished.verdict.valid, True, finished.verdict.axes)
-    assert events == ["verdict True", "removing the cluster", "removal waited"]
 
 
 def test_a_cluster_may_take_as_long_to_start_as_to_recover(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -9,7 +9,6 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from capsize.analysis import library_verdict
 from capsize.analysis.ignoring import finding_name, first_ignored, names_of
 from capsize.analysis.simulation.evidence import is_simulated
 from capsize.campaign.finding.file import FILE, MARK, Finding
@@ -32,12 +31,13 @@ from capsize.history.migrations.findings import (
     migrate_finding,
     tested_by_command,
 )
+from capsize.history.migrations.runs import LIBRARY
 from capsize.history.migrations.scenario_names import migrate_config
 from capsize.nemesis.schedule import Schedule, parse
 from capsize.report.stored_run import FINDING, StoredRun
 from capsize.run.origin.program_files import is_finding
 
-LIBRARY_PREFIX = f"{library_verdict.FOLDER}-"
+LIBRARY_PREFIX = f"{LIBRARY}-"
 
 
 def read_finding(path: Path) -> Finding:
@@ -94,7 +94,7 @@ def run_of_hunt(folder: Path) -> Path:
 
 def failed_run(folder: Path) -> Path:
     """Return the run with the failure: the simulated one inside `folder` if only the system's library failed."""
-    library = folder / library_verdict.FOLDER
+    library = folder / LIBRARY
     return library if leading_anomaly(folder) is None and (library / store.RUN).is_file() else folder
 
 

@@ -22,11 +22,12 @@ from capsize.nemesis.schedule import Step
 from capsize.run.plan.generated import possible_combinations
 from capsize.run.plan.planner import explain_unplayable, plan_run, supports_workload
 from capsize.run.plan.recipe import Recipe
-from capsize.run.plan.run_recipes import USUAL_PLAY_S
 from capsize.run.plan.scenarios import scenario_step
 from capsize.run.plan.settings import vary_snapshots
 from capsize.seed import stream
 
+USUAL_PLAY_S = 4.0
+"""About how long a scenario takes."""
 LIMIT_S = 120.0
 """The time limit of such a run. It ends with its last scenario, usually much earlier."""
 ROUNDS = (8, 12, 20)

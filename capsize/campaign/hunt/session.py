@@ -31,7 +31,6 @@ from capsize.campaign.hunt.search import GENERATION_SIZE, NewTrial, Search
 from capsize.campaign.hunt.state import HuntState
 from capsize.campaign.hunt.status import status_line
 from capsize.campaign.hunt.triage import Repetition, Triage
-from capsize.campaign.parallel_note import PARALLEL_NOTE, may_have_shared
 from capsize.campaign.testbeds.testbed import Testbed
 from capsize.campaign.trial import TrialResult
 from capsize.campaign.workers import InProcess, Workers
@@ -39,6 +38,7 @@ from capsize.cluster.backends.run_manifest import ProcessIdentity
 from capsize.errors import CapsizeError, StoreError, in_words
 from capsize.run.interrupts import EndedEarly, Interruption
 from capsize.suite.loop import play
+from capsize.suite.parallel_note import PARALLEL_NOTE, may_have_shared
 from capsize.text.formatting import count
 from capsize.text.progress_lines import left_out_line
 

@@ -27,7 +27,6 @@ from capsize.nemesis.faults.upgrade import Downgrade, Upgrade
 from capsize.nemesis.rollout import Stages, generate_stages, lasting_changes, other_kinds
 from capsize.nemesis.scenario import built_in_scenario
 from capsize.run.interrupts import EndedEarly
-from capsize.run.phases.load_time import random_share_s
 from capsize.run.plan.planner import (
     explain_impossible,
     list_default_faults,
@@ -40,6 +39,7 @@ from capsize.run.plan.recipe import Recipe, build_schedule
 from capsize.run.plan.requirements import explain_unfair
 from capsize.run.plan.scenarios import explain_wrong_workload, split_kinds, steps_in_rounds
 from capsize.run.plan.settings import generate_settings
+from capsize.run.plan.setup import Setup
 from capsize.run.plan.upgrade import require_upgrade_fault
 from capsize.run.runner import run
 from capsize.seed import stream
@@ -57,6 +57,8 @@ CHOICES: Mapping[str, tuple[Any, ...]] = {
 SWARM = SchedulePattern(mix="swarm")
 DOWNGRADED = 1 / 3
 """The share of trials in which upgraded nodes go back, if they may."""
+THOROUGH = 1 / 3
+"""The share of a hunt's trials that end with all last checks, unless the user named the faults."""
 STAGED = 3 / 4
 """The share of the other trials with an upgrade in which changes of the cluster come before it and after it."""
 
@@ -118,7 +120,7 @@ class RealNodes(Testbed):
             if "time_limit_s" in options:
                 options["time_limit_s"] = max(options["time_limit_s"], stages.time_limit_s)
             kinds, fixed = [kind for kind in other_kinds(kinds) if kind.claims != "members"], (*fixed, *stages.steps)
-        span_s = random_share_s(self.config_for(seed, options), bool(scenarios))
+        span_s = self.config_for(seed, options).time_limit_s if faults or not scenarios else 0.0
         recipe = Recipe(
             tuple(kinds), span_s, SWARM, OUTAGE_SHARE * span_s, fixed=fixed, at_rare_states=True, upgrades_anywhere=True
         )
@@ -167,13 +169,10 @@ class RealNodes(Testbed):
         began = time.monotonic()
         try:
             config = replace(config, stop_at_anomaly=plan_run(config).workload.model is not None)
-            finished = run(
-                config,
-                self.root,
-                argv=(config.command(),),
-                campaign=self.base.folder_name,
-                is_generated=bool(self.left_out),
-            )
+            setup = Setup(campaign=self.base.folder_name, is_chosen=bool(self.left_out), reports_pass=False)
+            if setup.is_chosen and stream(trial.seed, "ending").random() >= THOROUGH and not config.then:
+                setup = replace(setup, last_checks=frozenset())
+            finished = run(config, self.root, setup, argv=(config.command(),))
         except (NotReady, Refused, UsageError) as error:
             if not self.tries_variants:
                 raise

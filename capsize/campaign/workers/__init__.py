@@ -12,6 +12,7 @@ from contextlib import ExitStack, closing, contextmanager
 from capsize.campaign.workers.code_digest import digest
 from capsize.campaign.workers.interface import InProcess, Task, Workers, in_order
 from capsize.campaign.workers.processes import WORKER_BYTES, Processes
+from capsize.cluster.backends.reuse import keeping_hosts
 from capsize.config import RunConfig
 from capsize.errors import UsageError
 from capsize.machine import Machine
@@ -33,26 +34,38 @@ def open_workers(
     """Yield the workers of --workers: `auto`, a number of local processes, or the address of a Dask scheduler.
 
     If the tasks start real nodes, `clusters` has the config of a run for each system. Other tasks only compute.
-    With `overbook`, `auto` keeps no processors in reserve: the number of runs matters more than any single verdict.
+    With `overbook`, `auto` keeps no processors in reserve: the caller repeats alone what a busy machine can cause.
     """
     with ExitStack() as stack:
         workers: Workers
-        if "://" in spec:
+        number = None if spec == AUTO or "://" in spec else _count_processes(spec)
+        if clusters:
+            stack.enter_context(keeping_hosts())
+        if "://" in spec and not _must_take_turns(clusters, log):
             from capsize.campaign.workers.dask_workers import connect
 
             workers = stack.enter_context(connect(spec, log))
-        elif spec == AUTO and clusters:
+        elif clusters and number != 1 and "://" not in spec:
             from capsize.campaign.workers.clusters import ClusterWorkers
 
-            workers = stack.enter_context(closing(ClusterWorkers(clusters, Machine(), log, overbook=overbook)))
-        elif (number := _count_processes(spec)) > 1:
-            # A real run that waited in the queue would begin after the time limit of its hunt.
-            workers = stack.enter_context(closing(Processes(number, queued=0 if clusters else number)))
+            workers = ClusterWorkers(clusters, Machine(), log, overbook=overbook, number=number)
+            stack.callback(workers.close)
+        elif not clusters and (size := _count_processes(spec)) > 1:
+            workers = stack.enter_context(closing(Processes(size, queued=size)))
         else:
             workers = InProcess()
         interrupts.forward.append(workers.end)
         stack.callback(interrupts.forward.remove, workers.end)
         yield workers
+
+
+def _must_take_turns(clusters: Sequence[RunConfig], log: Callable[[str], object]) -> bool:
+    """Return whether clusters would meet even if other machines started them."""
+    from capsize.campaign.workers.shared_resources import declared_resource
+
+    if resource := next(filter(None, map(declared_resource, clusters)), None):
+        log(f"workers   one cluster at a time, from this machine: all clusters use {resource}")
+    return resource is not None
 
 
 def _count_processes(spec: str) -> int:

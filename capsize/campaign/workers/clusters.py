@@ -1,4 +1,4 @@
-"""Runs as many real clusters at a time as this machine can serve: `--workers auto`.
+"""Runs as many real clusters at a time as this machine can serve, or as --workers says.
 
 The first run of each system is made alone, in this process. It shows what a cluster costs, and whether it uses fixed
 ports or files. The cost is the load of the whole machine for each running cluster: so it includes containers, and if
@@ -19,27 +19,27 @@ from typing import Any
 
 from capsize.campaign.workers.interface import RESULT, InProcess, Task
 from capsize.campaign.workers.processes import WORKER_BYTES, Processes
-from capsize.campaign.workers.shared_resources import declared_resource, foreign_resources
+from capsize.campaign.workers.shared_resources import UNMEASURED, declared_resource, foreign_resources
+from capsize.class_loader.scope import current_scope
 from capsize.cluster.backends.run_manifest import RunManifest, run_manifests
 from capsize.cluster.loading.find import load
 from capsize.config import RunConfig
 from capsize.errors import in_words
 from capsize.machine import Machine
 from capsize.run.interrupts import EndedEarly
-from capsize.text.formatting import count
 
-SAMPLE_S = 2.0
-MIN_SAMPLES, MAX_SAMPLES = 2, 30
+SAMPLE_S = 0.5
+MIN_SAMPLES, MAX_SAMPLES = 2, 16
 USABLE_SHARE = 0.8
 """The rest of processors and memory is for bursts, such as the start of a cluster. A starved run tests less."""
-OVERBOOKED_SHARE = 1.2
+OVERBOOKED_SHARE = 1.1
 """The share of the processors that overbooked clusters may ask for: each needs less when it has to share them."""
-SATURATED_SHARE = 0.92
-"""Above this load of the processors, nothing is overbooked."""
-OVERBOOKED_PER_CORE = 2
+SATURATED_SHARE = 0.95
+"""Above this load of the processors, the clusters get only this share."""
+OVERBOOKED_PER_CORE = 3
 """The most clusters for each core, if their measured load allows it: a run mostly waits, for elections and restarts."""
 MAX_CLUSTERS = 24
-"""Docker has addresses for about 30 networks."""
+"""The kernel's ARP table and its inotify instances suffice for about this many clusters of five containers."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,7 +62,7 @@ def affordable(samples: Sequence[Sample], cores: float, free_bytes: int, *, over
     cores_each = sum(sample.busy_cores for sample in samples) / sum(sample.clusters for sample in samples)
     bytes_each = WORKER_BYTES + max(0, *(sample.used_bytes / sample.clusters for sample in samples))
     is_saturated = fmean(sample.busy_cores for sample in samples) > SATURATED_SHARE * cores
-    share = OVERBOOKED_SHARE if overbook and not is_saturated else USABLE_SHARE
+    share = (SATURATED_SHARE if is_saturated else OVERBOOKED_SHARE) if overbook else USABLE_SHARE
     per_core = OVERBOOKED_PER_CORE if overbook else 1
     by_cores = share * cores / max(cores_each, share / per_core)
     return max(1, int(round(min(by_cores, USABLE_SHARE * free_bytes / bytes_each, MAX_CLUSTERS), 6)))
@@ -80,14 +80,20 @@ class _LoadAdapters:
 
 
 class ClusterWorkers:
-    """Workers for tasks that each start a cluster with one of `configs`. Several systems must take turns."""
+    """Workers for tasks that each start a cluster with one of `configs`. `number` replaces the measured size."""
 
     def __init__(
-        self, configs: Sequence[RunConfig], machine: Machine, log: Callable[[str], object], *, overbook: bool = False
+        self,
+        configs: Sequence[RunConfig],
+        machine: Machine,
+        log: Callable[[str], object],
+        *,
+        overbook: bool = False,
+        number: int | None = None,
     ) -> None:
         self._machine, self._log, self._overbook = machine, log, overbook
         by_system = {config.system: config for config in configs}
-        self._systems = frozenset(by_system)
+        self._systems, self._number = frozenset(by_system), number
         self._free_bytes = machine.free_bytes()
         self._samples: deque[Sample] = deque(maxlen=MAX_SAMPLES)
         self._processes = Processes(1)
@@ -98,10 +104,11 @@ class ClusterWorkers:
         self._inspections: list[set[str]] = []
         """Those of the current run, at each sample."""
         self._is_isolated = False
-        self._announced = 1
         self._stopped = threading.Event()
         if resource := next(filter(None, map(declared_resource, by_system.values())), None):
-            self._stay_alone(f"all runs use {resource}")
+            self._stay_alone(f"all clusters use {resource}")
+        elif objects := current_scope().given:  # another process would have to run the caller's program again
+            self._stay_alone(f"{min(objects)} was passed as an object, and not by its name")
         threading.Thread(target=self._measure, name="load of the machine", daemon=True).start()
 
     @property
@@ -109,6 +116,8 @@ class ClusterWorkers:
         """How many clusters may run now."""
         if self._stopped.is_set() or not self._is_isolated:
             return 1
+        if self._number is not None:
+            return self._number
         return affordable(list(self._samples), self._machine.cores, self._free_bytes, overbook=self._overbook)
 
     def submit(self, task: Task[Any, RESULT], given: Any) -> Future[RESULT]:
@@ -117,10 +126,7 @@ class ClusterWorkers:
             self._try_processes(task)
         if not self._is_parallel:
             return self._run_alone(task, given)
-        self._processes.limit = size = self.size
-        if size > self._announced:
-            self._announced = size
-            self._log(f"workers   up to {count(size, 'run')} at a time, by the measured load")
+        self._processes.limit = self.size
         future = self._processes.submit(task, given)
         self._running.add(future)
         future.add_done_callback(self._running.discard)
@@ -147,7 +153,7 @@ class ClusterWorkers:
 
     def _stay_alone(self, reason: str) -> None:
         self._stopped.set()
-        self._log(f"workers   one run at a time: {reason}")
+        self._log(f"workers   one cluster at a time: {reason}")
 
     def _run_alone(self, task: Task[Any, RESULT], given: Any) -> Future[RESULT]:
         self._inspections = []
@@ -162,7 +168,7 @@ class ClusterWorkers:
         systems = len(self._systems)
         first, second = set[str]().union(*self._inspected[:systems]), set[str]().union(*self._inspected[systems:])
         if shared := first & second:
-            self._stay_alone(f"all runs use {min(shared)}")
+            self._stay_alone(f"all clusters use {min(shared)}")
         else:
             self._is_isolated = len(self._inspected) >= (2 * systems if first else systems)
 
@@ -175,8 +181,8 @@ class ClusterWorkers:
             if clusters := len(own) or sum(future.running() for future in list(self._running)):
                 busy_cores = (busy_s - busy_before_s) / (now_s - before_s)
                 self._samples.append(Sample(clusters, busy_cores, self._free_bytes - self._machine.free_bytes()))
-            if own and not self._is_isolated:
-                inspections.append(foreign_resources(own[0]))
+            if own and not self._is_isolated and (resources := foreign_resources(own[0])) is not None:
+                inspections.append(resources if self._number is None else resources - {UNMEASURED})
             before_s, busy_before_s = now_s, busy_s
 
 

@@ -13,6 +13,7 @@ import traceback
 from multiprocessing.connection import Connection
 
 from capsize.campaign.workers.processes import END_TASK_S
+from capsize.cluster.backends.reuse import keeping_hosts
 from capsize.errors import CapsizeError, in_words
 from capsize.run.interrupts import EndedEarly, Interrupted, Interruption, interruptible
 
@@ -25,8 +26,9 @@ def serve(tasks_handle: int, signals_handle: int) -> None:
     with interruptible() as interruption, Connection(tasks_handle) as tasks, contextlib.suppress(EOFError, OSError):
         interruption.gentle = True
         threading.Thread(target=_follow_main_process, args=(signals_handle,), name="signals", daemon=True).start()
-        while True:
-            tasks.send_bytes(_answer(tasks.recv_bytes(), interruption))
+        with keeping_hosts():
+            while True:
+                tasks.send_bytes(_answer(tasks.recv_bytes(), interruption))
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     gc.freeze()
 

@@ -23,6 +23,7 @@ NOT_FILES = ("/dev/", "/proc/", "/sys/", "/memfd:")
 REMOTE_CONTROLS = ("docker", "podman", "kubectl", "ssh")
 """A node's command that runs one of these has its server where capsize cannot see it."""
 ABSOLUTE_PATH = re.compile(r"(?<![\w./}])(?:/[\w.+@-]+){2,}")
+UNMEASURED = "an engine whose load capsize cannot measure"
 MAX_TEXT_BYTES = 1 << 16
 MAX_ENTRIES = 500
 """How much of a folder is searched for changed files."""
@@ -37,15 +38,20 @@ def declared_resource(config: RunConfig) -> str | None:
     return None
 
 
-def foreign_resources(run: RunManifest) -> set[str]:
-    """Return what a running cluster uses now, although capsize did not assign it: ports, sockets, written files."""
+def foreign_resources(run: RunManifest) -> set[str] | None:
+    """Return what a cluster uses now, although capsize did not assign it: ports, sockets, written files.
+
+    Returns None if none of its servers runs.
+    """
     if run.all("container") or run.all("network"):  # containers have their own ports and files
         is_here = sys.platform == "linux" and os.environ.get("DOCKER_HOST", "unix:").startswith("unix:")
-        return set() if is_here else {"an engine whose load capsize cannot measure"}
+        return set() if is_here else {UNMEASURED}
     ports = {thing["number"] for thing in run.all("port")}
     folders = tuple(os.path.realpath(thing["path"]) for thing in run.all("folder"))
     resources: set[str] = set()
-    for process in _processes_of_nodes(run):
+    if not (processes := list(_processes_of_nodes(run))):
+        return None
+    for process in processes:
         with suppress(psutil.Error, OSError):
             for each in process.net_connections("inet"):
                 is_bound = each.status == psutil.CONN_LISTEN or (each.type == socket.SOCK_DGRAM and not each.raddr)

@@ -16,8 +16,8 @@ COMMAND_GROUPS = {
         "doctor": "Check that capsize can start and use your server.",
     },
     "Find a bug": {
-        "run": "Test a cluster once: send requests, inject faults, check.",
-        "campaign": "Run many tests, and print one verdict.",
+        "run": "Test a server: one test for each rule of Raft, each on its own cluster.",
+        "campaign": "Make many runs, and print one verdict.",
         "hunt": "Search for bugs for minutes or hours, and write them up.",
         "simulate": "Run a Raft library in virtual time.",
         "check": "Check a log of requests and answers, or an earlier run.",

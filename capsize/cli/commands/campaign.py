@@ -5,33 +5,34 @@ from __future__ import annotations
 import json
 import shlex
 import sys
-import time
-from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import asdict, replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
 from capsize.analysis.coverage_gaps import Note, find_common_gaps
 from capsize.api import ci_output
 from capsize.api.run_config import parse_faults, run_config
-from capsize.campaign.family_table import count_families
-from capsize.campaign.matrix import RunOutcome, execute, matrix, replace_unusable_workloads, where
+from capsize.api.run_delivery import RunDelivery
 from capsize.campaign.workers import open_workers
 from capsize.cli import options
 from capsize.cli.campaign_text import ending, run_line, table
-from capsize.cli.commands.run import RunOutput, as_data
+from capsize.cli.run_output import RunOutput, as_data
 from capsize.config import DEFAULT, DEFAULT_RUNS, RunConfig
+from capsize.errors import CapsizeError
+from capsize.history.suite_record import SuiteRecord
 from capsize.history.verdict import most_severe_code
-from capsize.run.interrupts import interruptible
-from capsize.run.runner import Finished
-from capsize.text.formatting import count
-from capsize.text.progress_lines import backend_line
-
-if TYPE_CHECKING:
-    from capsize.report.ci_result import Result
+from capsize.suite.campaign import CampaignFile, RunOutcome, matrix, options_of, replace_unusable_workloads
+from capsize.suite.conclusion import FinishedRun
+from capsize.suite.family_table import FamilyRow, count_families
+from capsize.suite.next_step import longer_command
+from capsize.suite.playing import PlayTest
+from capsize.suite.preparation import Preparation
+from capsize.suite.runs import Runs
+from capsize.suite.selection import Selection
+from capsize.suite.suite import Suite
 
 VARIED = ("workload", "concurrency", "rate")
 """What differs between the runs of a campaign if the user names neither it nor the faults."""
@@ -60,7 +61,7 @@ VARIED = ("workload", "concurrency", "rate")
 @options.store
 @options.junit
 @options.summary
-@click.option("--verbose", "-v", is_flag=True, help="Also list each run, and how often each family of faults landed.")
+@click.option("--verbose", "-v", is_flag=True, help="Also list how often each family of faults landed.")
 @options.as_json
 @options.quiet
 def campaign(
@@ -76,7 +77,7 @@ def campaign(
     ignore: Sequence[str],
     **settings: Any,
 ) -> int:
-    """Run many tests, and print one verdict.
+    """Make many runs, and print one verdict.
 
     Tests every combination of systems, workloads, sets of faults and seeds. Separate systems and workloads with commas.
     The exit code is that of the most severe verdict.
@@ -93,102 +94,113 @@ def campaign(
         faults=[parse_faults(text) for text in fault_sets],
     )
     argv = sys.argv if "seed" in base.given else [*sys.argv, "--seed", str(base.seed)]
-    several = len({config.system for config in configs}) > 1
-    progress = RunOutput(quiet=quiet, as_json=as_json, ignore=ignore)
-    with progress, open_workers(workers, progress.log, clusters=configs) as pool:
-        progress.log(backend_line(where(configs)))
-        if "://" not in workers:
-            configs = replace_unusable_workloads(configs, base, progress.log)
-        outcomes: list[RunOutcome] = []
-        results: list[Result] = []
-        began = time.monotonic()
-        with interruptible() as interruption:
-            interruption.gentle = True
-            ends = execute(
-                configs,
-                store,
-                argv=argv,
-                listener=progress,
-                workers=pool,
-                ignore=ignore,
-                on_failure=progress.cluster_failed,
-            )
-            for ended in ends:
-                outcome = replace(ended, ignore=ignore)
-                outcomes.append(outcome)
-                seconds = time.monotonic() - began
-                results.append(
-                    ci_output.of_run(outcome.config, outcome.finished, seconds, outcome.error, ignore=ignore)
-                )
-                began = time.monotonic()
-                progress.log(run_line(outcome, several=several))
     repeat = shlex.join(["capsize", *argv[1:]])
+    with (
+        _CampaignOutput(quiet=quiet, as_json=as_json) as output,
+        _Campaign(output, CampaignFile(store, base.seed, argv, len(configs)), junit, summary, repeat) as played,
+    ):
+        preparation = Preparation(output.log)
+        for config in configs[: len(configs) // runs]:
+            preparation.check(config)
+        if "://" not in workers and len(configs) > 1:
+            configs = replace_unusable_workloads(configs, base, output.log)
+        with open_workers(workers, output.log, clusters=configs, overbook=True) as pool:
+            Runs(played.suites(configs, preparation, PlayTest(store, tuple(argv), tuple(ignore))), played).play(pool)
+        outcomes = sorted(played.outcomes, key=lambda outcome: outcome.number)
+        notes = _notes(outcomes, len(configs))
+        played.note = "; ".join(map(str, notes))
+        played.require(len(configs))
     code = most_severe_code([outcome.exit_code for outcome in outcomes], len(configs))
-    notes: list[Note | str] = [*_unchecked(outcomes), *not_tested(outcomes, len(configs))]
-    ci_output.deliver(
-        results,
-        progress,
-        title="capsize campaign",
-        repeat=repeat,
-        junit=junit,
-        summary=summary,
-        note="; ".join(map(str, notes)),
-    )
     if as_json:
-        print(json.dumps(_data(outcomes, code, repeat) | {"notes": list(map(str, notes))}))
+        print(json.dumps(_data(outcomes, code, repeat, played.families) | {"notes": list(map(str, notes))}))
     else:
-        details = table(outcomes, notes, several=several) if verbose else []
-        print("\n".join([*details, *ending(outcomes, len(configs), code, repeat, notes, base, progress.shown)]))
+        first = configs[0]
+        own = options_of(first.system, base.system.split(","), base.options)
+        hunt = longer_command(replace(base, system=first.system, options=own, then=first.then), "hunt", tuple(ignore))
+        details = table(played.families, notes) if verbose else []
+        print("\n".join([*details, *ending(outcomes, len(configs), code, played.page, repeat, hunt)]))
     return code
 
 
-def _unchecked(outcomes: list[RunOutcome]) -> list[str]:
-    """Return each check that did not run, with the number of such runs."""
-    from capsize.report.text import unchecked
-
-    notes = Counter(note for outcome in outcomes if outcome.finished for note in unchecked(outcome.finished.verdict))
-    return [f"{note} ({count(runs, 'run')})" for note, runs in notes.items()]
+class _CampaignOutput(RunOutput):
+    def finished(self, run: FinishedRun) -> None:
+        """Print nothing: the campaign has one verdict."""
 
 
-def not_tested(outcomes: list[RunOutcome], planned: int) -> list[Note | str]:
-    """Return for each system what none of its runs tested; nothing if a run is missing."""
-    of_system: dict[str, list[Finished]] = {}
-    for outcome in outcomes:
-        if outcome.finished is not None:
-            of_system.setdefault(outcome.config.system, []).append(outcome.finished)
-    if sum(map(len, of_system.values())) < planned:
-        return []
-    notes = [
-        find_common_gaps([run.verdict for run in runs], runs[0].config) or _all_tested(runs, several=len(of_system) > 1)
-        for runs in of_system.values()
-    ]
-    return [note for note in notes if note]
+class _Campaign(RunDelivery):
+    """Keeps the outcome of each run, also in the campaign's file."""
+
+    def __init__(
+        self, output: RunOutput, file: CampaignFile, junit: Path | None, summary: Path | None, repeat: str
+    ) -> None:
+        super().__init__(
+            output,
+            title="capsize campaign",
+            junit=junit,
+            summary=summary,
+            repeat=repeat,
+            label_of=lambda suite: _label(suite.number or 0, suite.config),
+        )
+        self._file = file
+        self.outcomes: list[RunOutcome] = []
+        self.families: list[FamilyRow] = []
+        self.page: Path | None = None
+
+    def suites(self, configs: Sequence[RunConfig], preparation: Preparation, task: PlayTest) -> Iterator[Suite]:
+        """Yield the runs. One that cannot be prepared is an outcome, too: the next one may work."""
+        for number, config in enumerate(configs, start=1):
+            self.log(f"run {number}/{len(configs)}   {config.command()}")
+            try:
+                listing = preparation.listing(config)
+                yield Suite(listing, task, selection=Selection(), campaign=self._file.name, number=number)
+            except CapsizeError as error:
+                self.add_error(f"{config.system}.{config.workload}", _label(number, config), str(error))
+                self._add_outcome(RunOutcome(number, config, None, error))
+
+    def run_ended(self, suite: Suite, record: SuiteRecord, run: FinishedRun | None) -> None:
+        super().run_ended(suite, record, run)
+        if run is not None or suite.error is not None:
+            self._add_outcome(RunOutcome(suite.number or 0, suite.config, None if suite.error else run, suite.error))
+
+    def require(self, planned: int) -> None:
+        """Keep the files for CI red if runs are missing, as after Ctrl-C."""
+        if len(self.outcomes) < planned:
+            self.add_error("capsize", "finish", f"only {len(self.outcomes)} of {planned} runs were made")
+
+    def _add_outcome(self, outcome: RunOutcome) -> None:
+        self.outcomes.append(outcome)
+        self.families = count_families(test for each in self.outcomes if each.run for test in each.run.tests)
+        self.page = self._file.add(outcome.to_json(), self.families)
+        self.log(run_line(outcome))
 
 
-def _all_tested(runs: list[Finished], *, several: bool) -> str:
-    """Return the note on valid runs that left no fault out which is possible there; else ""."""
-    if any(run.verdict.valid is not True or run.families for run in runs):  # the table of families says more
-        return ""
-    where = f"{runs[0].config.system}: " if several else ""
-    others = "`capsize list faults` has others"
-    return f"{where}together, these runs tested every usual kind of fault that is possible here; {others}"
+def _label(number: int, config: RunConfig) -> str:
+    return f"run {number} ({','.join(config.faults) or 'no faults'})"
 
 
-def _data(outcomes: list[RunOutcome], code: int, repeat: str) -> dict[str, object]:
-    rows: list[dict[str, object]] = []
-    for outcome in outcomes:
-        if outcome.finished is not None:
-            rows.append(as_data(outcome.finished, outcome.ignore))
-        else:
-            rows.append({"seed": outcome.config.seed, "error": str(outcome.error), "exit_code": outcome.exit_code})
-    families = [
-        asdict(row) for row in count_families(outcome.finished for outcome in outcomes if outcome.finished is not None)
+def _notes(outcomes: Sequence[RunOutcome], planned: int) -> list[Note | str]:
+    """Return each note of a run once, and for each system what none of its runs tested."""
+    runs = [outcome.run for outcome in outcomes if outcome.run is not None]
+    notes: list[Note | str] = list(dict.fromkeys(note for run in runs for note in run.record.notes))
+    for system in dict.fromkeys(run.config.system for run in runs) if len(runs) == planned else ():
+        own = [run for run in runs if run.config.system == system]
+        if gaps := find_common_gaps([test.verdict for run in own for test in run.tests], own[0].config):
+            notes.append(gaps)
+    return notes
+
+
+def _data(outcomes: Sequence[RunOutcome], code: int, repeat: str, families: Sequence[FamilyRow]) -> dict[str, object]:
+    rows = [
+        {"seed": each.config.seed, "error": str(each.error), "exit_code": each.exit_code}
+        if each.run is None
+        else as_data(each.run)
+        for each in outcomes
     ]
     return {
         "version": 1,
         "command": "campaign",
         "exit_code": code,
         "runs": rows,
-        "families": families,
+        "families": list(map(asdict, families)),
         "repeat": repeat,
     }

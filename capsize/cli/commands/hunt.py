@@ -29,7 +29,6 @@ from capsize.campaign.testbeds.real_nodes import RealNodes, real_nodes
 from capsize.campaign.testbeds.simulated import DEPENDS_ON_IDS, simulated_testbed
 from capsize.campaign.testbeds.testbed import Testbed
 from capsize.campaign.workers import open_workers
-from capsize.campaign.workload_check import describe, find_unusable
 from capsize.cli import options
 from capsize.cli.progress import Progress
 from capsize.cluster.backends.choose import backend_for, backend_for_run
@@ -44,6 +43,7 @@ from capsize.report.stored_run import StoredRun
 from capsize.run.interrupts import interruptible
 from capsize.run.plan.planner import prepare_system
 from capsize.run.plan.upgrade import blaming_then, make_upgraded
+from capsize.suite.workload_check import describe, find_unusable
 from capsize.text.formatting import count
 from capsize.text.progress_lines import backend_line, left_out_line
 

@@ -20,8 +20,8 @@ from capsize.campaign.finding.sources import leading_anomaly
 from capsize.campaign.finding.stored_run import finding_to_repeat
 from capsize.campaign.testbeds.alarms import anomaly_names
 from capsize.cli import options
-from capsize.cli.commands.run import RunOutput
 from capsize.cli.commands.shrink import shrink_and_print
+from capsize.cli.run_output import RunOutput
 from capsize.config import parse_options
 from capsize.diagnosis.catalog import anomaly_name
 from capsize.errors import UsageError

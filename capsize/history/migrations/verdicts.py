@@ -27,7 +27,30 @@ def read_verdict(data: object) -> Verdict:
     """Return the verdict in the content of a verdict.json, in today's form whichever release wrote it."""
     verdict = _converted(Verdict.from_json(data))
     anomalies = tuple(map(without_repeated_times, verdict.anomalies))
-    return replace(verdict, anomalies=anomalies, figures=_with_missing(verdict.figures))
+    figures = _with_results(_with_missing(verdict.figures), is_valid=verdict.valid is True)
+    return replace(verdict, anomalies=anomalies, figures=figures)
+
+
+def _with_results(figures: Mapping[str, Any], *, is_valid: bool) -> Mapping[str, Any]:
+    """Return the figures with a result for each scenario. Those of 0.10 have only lists, and name no failed one."""
+    lists = JsonObject.of(figures.get("scenarios"))
+    if not lists or "results" in lists:
+        return figures
+    reached = {"outcome": "passed"} if is_valid else {"outcome": "unknown", "reason": "its test is not valid"}
+    missed = {"outcome": "missed"}
+    results = [
+        *({"name": name, "is_reached": True, **reached} for name in lists.texts("reached")),
+        *({"name": name, "reason": why, **missed} for name, why in lists.child("not_reached").items()),
+        *(
+            {"name": name, "reason": "no time was left", "unplayed": "no-time", **missed}
+            for name in lists.texts("left")
+        ),
+        *(
+            {"name": name, "reason": why, "unplayed": "impossible", **missed}
+            for name, why in lists.child("impossible").items()
+        ),
+    ]
+    return {**figures, "scenarios": {**lists, "results": results}}
 
 
 def _with_missing(figures: Mapping[str, Any]) -> Mapping[str, Any]:

@@ -18,9 +18,8 @@ from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation
 from capsize.machine import usable_cores
 from capsize.run.clients.load import client_settings
-from capsize.run.phases.load_time import quiet_start_s
 from capsize.run.plan.planner import RunPlan
-from capsize.run.plan.scenarios import OBJECTS_AT_ONCE
+from capsize.run.plan.scenarios import OBJECTS_AT_ONCE, quiet_start_s
 from capsize.workloads.framework.objects import has_objects
 
 log = logging.getLogger(__name__)
@@ -28,7 +27,7 @@ log = logging.getLogger(__name__)
 
 def needs_load(plan: RunPlan) -> bool:
     """Return whether the random load has more to do than the first write: scenarios send their own requests."""
-    is_scripted = plan.has_scenarios and has_objects(plan.workload) and not plan.random_share_s
+    is_scripted = plan.has_only_scenarios and has_objects(plan.workload)
     return not is_scripted or quiet_start_s(plan.config) > 0
 
 

@@ -40,6 +40,8 @@ class RunProgress:
     """Whether the adapter has status(), without which no leader is ever known."""
     scenario: tuple[str, int] | None = None
     """The name of the scenario that is being played, and how many are left."""
+    tests: tuple[int, int] | None = None
+    """In a run of several tests: how many have ended, and how many it has. `active` then names those that run."""
 
 
 class ProgressListener(Protocol):

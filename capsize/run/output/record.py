@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import itertools
 import os
 import threading
 from collections.abc import Sequence
@@ -31,27 +32,29 @@ from capsize.run.plan.rare_states import find_unreached, list_reachable_states
 from capsize.run.plan.requirements import refused_while_running
 from capsize.run.plan.upgrade import option_value
 
+_numbers = itertools.count(1)
+
 
 class RunRecord:
     """Makes the folder, and adds to run.json at each stage of the run, so that even a crashed run can be checked."""
 
-    def __init__(
-        self, plan: RunPlan, root: Path, *, repeat: str = "", argv: Sequence[str] = (), campaign: str = ""
-    ) -> None:
-        config, started = plan.config, datetime.now(UTC)
-        self.folder = store.new_folder(root, config.folder_name, config.seed, started)
+    def __init__(self, plan: RunPlan, root: Path, *, argv: Sequence[str] = ()) -> None:
+        config, setup, started = plan.config, plan.setup, datetime.now(UTC)
+        self.folder = store.new_folder(root, config.folder_name, config.seed, started, setup.name)
         self.nodes_folder = self.folder / "nodes"
-        self.label = f"{self.folder.name}-{os.getpid()}".lower()
+        self.label = f"{started:%Y%m%dt%H%M%Sz}-s{config.seed}-{os.getpid()}-{next(_numbers)}"
         self.metadata: dict[str, Any] = {
             "version": VERSIONS[store.RUN],
             "seed": config.seed,
             "config": plan.resolved_config.to_json(),
-            "repeat": repeat or config.command(),
+            "repeat": setup.repeat or config.command(),
             "kinds": _list_required_faults(plan.schedule),
             "argv": list(argv),
             "label": self.label,
             "owner": str(ProcessIdentity.this()),
-            "campaign": campaign or None,
+            "campaign": setup.campaign,
+            "suite": setup.suite,
+            "test": setup.name,
             "model": plan.workload.model and plan.workload.model.name,
             "reads": list(plan.workload.reads),
             "isolation": plan.workload.isolation,
@@ -85,9 +88,8 @@ class RunRecord:
             nodes=[node.name for node in cluster.nodes],
             traces={node.name: list(system.traces(node)) for node in cluster.nodes},
             not_collected=None,
-            unplayable=dict(plan.unplayable),
             possible=list_possible_faults(plan, backend),
-            library=build_simulate_command(plan),
+            library="" if plan.setup.is_chosen else build_simulate_command(plan),
             program=tested_program(system),
             upgraded=_describe_upgraded(plan),
             attributes=stored_attributes(system),
@@ -108,7 +110,6 @@ class RunRecord:
             **values,
             config=plan.resolved_config.to_json(),
             kinds=_list_required_faults(plan.schedule),
-            unplayable=dict(plan.unplayable),
             release=cluster.release(),
             fingerprint=fingerprint_of_cluster(cluster, plan.workload),
         )

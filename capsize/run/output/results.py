@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable
 from pathlib import Path
-from typing import Any
 
 from capsize.analysis.analyze import check_stored_run, import_checkers, write_verdict
-from capsize.analysis.scenario_checklist import CLUSTERS, UNFINISHED, with_doubt, with_other_clusters
 from capsize.checker.liveness.stall import STALLS
 from capsize.errors import in_words
 from capsize.history import store
@@ -66,30 +64,6 @@ def check_run(
     verdict = check_stored_run(folder, workload=workload, on_verdict=write_unexplained)
     write_verdict(folder, verdict)
     logger.info("checked: %s", verdict.valid)
-    return verdict
-
-
-def add_clusters(
-    folder: Path,
-    verdict: Verdict,
-    clusters: Sequence[Mapping[str, Any]],
-    unfinished: str | None,
-    update: Callable[..., object] | None = None,
-) -> Verdict:
-    """List all clusters of a run in the run.json of one, and give its verdict the checklist of them all.
-
-    `update` is that of the cluster's `RunRecord`, if this still writes the file.
-    """
-    values = {CLUSTERS: list(clusters), UNFINISHED: unfinished}
-    run = store.read_json(folder / store.RUN) | values
-    if update is None:
-        store.write_json(folder / store.RUN, run)
-    else:
-        update(**values)
-    verdict = with_other_clusters(verdict, run)
-    if unfinished is not None:
-        verdict = with_doubt(verdict, unfinished)
-    write_verdict(folder, verdict)
     return verdict
 
 

@@ -21,7 +21,6 @@ from capsize.cluster.client import in_background
 from capsize.errors import AdapterError, BackendError
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import freeze
-from capsize.nemesis.scenario import Scenario
 from capsize.run.clients.hidden_retries import NOTE, retries_writes
 from capsize.run.cluster_run import ClusterRun
 from capsize.run.liveness.last_requests import LastRequests
@@ -31,7 +30,7 @@ from capsize.run.output.stacks import collect_at_end
 from capsize.run.phases.final_members import record_members
 from capsize.run.phases.teardown import compare_replicas, detect_starvation, recover, unreachable
 from capsize.run.plan.missing_hooks import is_users_own
-from capsize.run.plan.planner import RunPlan
+from capsize.run.plan.setup import LastCheck
 from capsize.run.scenarios.player import ScenarioPlayer
 from capsize.run.scenarios.session import Session
 from capsize.run.survival.experiment import SurvivalExperiment
@@ -58,13 +57,6 @@ class EndingStep:
     always: bool = False
 
 
-def _names_built_in_scenarios(plan: RunPlan) -> bool:
-    """Return whether `--faults` has nothing but capsize's own scenarios."""
-    faults = [step.fault for step in plan.schedule.steps]
-    are_built_in = all(isinstance(fault, Scenario) and type(fault).function is None for fault in faults)
-    return bool(faults) and are_built_in and not plan.config.schedule
-
-
 class Ending:
     """Ends one session. Afterwards the run can be checked.
 
@@ -76,6 +68,7 @@ class Ending:
     def __init__(self, session: ClusterRun, scenarios: ScenarioPlayer | None = None) -> None:
         self._session, self._scenarios = session, scenarios
         self._cluster, self._recorder, self._waiter = session.cluster, session.recorder, session.waiter
+        self._checks = session.plan.setup.last_checks
         self._serves = False
         """Whether the cluster has answered a final read."""
         self._catch_up_s = session.config.recovery_timeout_s
@@ -244,15 +237,12 @@ class Ending:
             )
 
     def _look_at_every_node(self) -> None:
-        """In a default run, and in one that plays its failed scenarios again, make each voter lead and query it.
+        """Make each voter lead and query it, if the schedule says so.
 
         An election might repair a problem, so this comes after all checks that could find such a problem.
         """
         session, plan = self._session, self._session.plan
-        if self._scenarios is None or self._why_no_comparison():
-            return
-        repeats_default = bool(plan.config.schedule) and self._scenarios.has_scenarios and plan.random_share_s > 0
-        if plan.default_faults is None and not repeats_default and not _names_built_in_scenarios(plan):
+        if self._scenarios is None or not plan.schedule.every_node or self._why_no_comparison():
             return
         if "status" in plan.system.capabilities() and not plan.workload.settles_s and self._scenarios.problem is None:
             session.show(Phase.FINAL_READS, "each voter to lead and answer")
@@ -267,7 +257,8 @@ class Ending:
     def _detect_hidden_retries(self) -> None:
         """Add a note if the client of a user's own adapter repeats writes."""
         leader, _ = self._session.poller.current
-        if is_users_own(self._session.config.system) and retries_writes(self._cluster, leader):
+        is_due = LastCheck.HIDDEN_RETRIES in self._checks and is_users_own(self._session.config.system)
+        if is_due and retries_writes(self._cluster, leader):
             self._session.warn(NOTE)
 
     def _stop_watching(self) -> None:
@@ -304,7 +295,7 @@ class Ending:
             steps=self._idle_steps,
         )
         try:
-            self._is_fit = experiment.run()
+            self._is_fit = experiment.run(takes_steps=LastCheck.STATE in self._checks)
         except (AdapterError, BackendError) as error:  # the verdict on the load stands
             session.nemesis.report(f"the check of the state broke off: {error}")
         session.poller.detect_crashes()
@@ -327,7 +318,7 @@ class Ending:
 
     def _test_deadlines(self) -> None:
         """Let old and new timers run out, and then read the events on each node."""
-        if self._time_steps is None or self._why_no_comparison():
+        if self._time_steps is None or LastCheck.DEADLINES not in self._checks or self._why_no_comparison():
             return
         observer = self._session.observer
         if observer is not None and observer.is_over and not self._session.config.ignores_anomalies:
@@ -368,13 +359,11 @@ class Ending:
     def _collect_evidence(self) -> None:
         """Collect logs and traces, and the servers' stacks after a stall."""
         session = self._session
-        library_ended = in_background("library", session.finish_library)
         with session.surviving_bugs():
             if not session.interruption.by and not self._has_restarted_stalled_nodes and self._has_proved_stall():
                 collect_at_end(self._cluster, session.record)
         for problem in session.record.collect(session.plan, self._cluster):
             session.log(warning(problem))
-        library_ended.result()
 
     def _has_proved_stall(self) -> bool:
         """Return whether the closed history has a stall. A run that never had to wait needs no check for that."""

@@ -1,15 +1,15 @@
-"""The load of a run: first its scenarios, then random requests under the other steps of its schedule."""
+"""The load of a test: first its scenarios, then random requests under the other steps of its schedule."""
 
 from __future__ import annotations
 
-from capsize.config import LOAD_KEY, is_given
-from capsize.nemesis.scenario import Scenario
+from capsize.analysis.scenario_checklist import PROBLEM
+from capsize.config import LOAD_KEY, MAX_DEFAULT_LOAD_S, RunConfig
 from capsize.run.clients.optional_operations import can_delete
 from capsize.run.clients.warm_up import needs_load
 from capsize.run.cluster_run import ClusterRun
 from capsize.run.monitors.early_stop import EarlyStop
 from capsize.run.output.progress_listener import Phase
-from capsize.run.phases.load_time import LATE_S, OPEN_ENDED_SHARE_S, late_allowance_s, quiet_start_s
+from capsize.run.plan.scenarios import quiet_start_s
 from capsize.run.scenarios.player import ScenarioPlayer
 from capsize.text.formatting import count
 from capsize.text.progress_lines import warning
@@ -21,11 +21,10 @@ LAST_START_S = 3.0
 """In the last seconds of the load, queues start no optional fault: the final reads would wait for its recovery."""
 ENDING_S = 3.0
 """After an early stop, the final reads get this time beyond an election: they tell lost writes from stale reads."""
-OPEN_ENDED_SCENARIOS_S = 150.0
-"""Without --time-limit, no scenario of a default run begins after this time.
-
-If the system's elections are slow, some scenarios are left for the next run.
-"""
+LATE_S = 15.0
+"""Extra seconds of load, at most, while a fault still waits for its target; never more than the time limit."""
+AFTER_SCENARIOS_S = 10.0
+"""The faults of a given schedule get this time, even if its scenarios have used up the limit."""
 
 
 class LoadPhase:
@@ -35,10 +34,6 @@ class LoadPhase:
         self._session, self._config, self._scenarios = session, session.config, scenarios
         self._early_stop: EarlyStop | None = None
         self._began_ns = 0
-        self.has_begun_faults = False
-        """Whether the load went on after the scenarios."""
-        self.load_s = 0.0
-        """How long the load has lasted, once it is over."""
 
     def run(self) -> None:
         """Start the load, follow the schedule, and heal everything."""
@@ -50,17 +45,13 @@ class LoadPhase:
         self._wait_for_first_write()
         self._began_ns = session.watch.now_ns()
         session.liveness.start()
-        if self._stops_at_anomaly() or (session.plan.assignment.ends_at_failure and workload.model is not None):
+        if self._stops_at_anomaly():
             self._early_stop = EarlyStop(session.recorder.live, workload.judges())
             self._early_stop.start()
         try:
-            if self._play_scenarios():
-                self.has_begun_faults = True
-                if self._early_stop is not None and not self._stops_at_anomaly():
-                    self._early_stop.stop()
-                    self._early_stop = None
+            if self._play_scenarios() and (limit_s := self._random_s()):
                 load.resume()
-                self._follow_faults()
+                self._follow_faults(limit_s)
         finally:
             self._end()
 
@@ -68,10 +59,10 @@ class LoadPhase:
         return (self._session.watch.now_ns() - (self._began_ns if since_ns is None else since_ns)) / 1e9
 
     def _stops_at_anomaly(self) -> bool:
-        """Return whether an anomaly ends the random load, too. By default it does if the run's length is left open."""
-        config = self._config
-        is_default = config.is_open_ended and not config.ignores_anomalies
-        return config.stop_at_anomaly or (is_default and self._session.plan.workload.model is not None)
+        """Return whether an anomaly ends the load. It does in a test of a default run, unless it may be ignored."""
+        config, plan = self._config, self._session.plan
+        is_default = plan.setup.is_chosen and not config.ignores_anomalies
+        return config.stop_at_anomaly or (is_default and plan.workload.model is not None)
 
     def _wait_for_first_write(self) -> None:
         session, load = self._session, self._session.clients.loads[-1]
@@ -91,17 +82,10 @@ class LoadPhase:
             if not self._goes_on(POLL_S, "the load"):
                 return False
             session.show(Phase.LOAD)
-        if config.schedule:
-            seconds = config.time_limit_s
-        elif is_given(config, "time_limit_s"):
-            seconds = config.time_limit_s - quiet_start_s(config) - session.plan.random_share_s
-            seconds -= session.plan.assignment.spent_s
-        else:
-            seconds = OPEN_ENDED_SCENARIOS_S
         early_stop = self._early_stop
         if early_stop is not None:  # a scenario's objects are checked once, when it ends
             early_stop.is_deferred = True
-        scenarios.start_scenarios(seconds, has_anomaly=bool if early_stop is None else early_stop.catch_up)
+        scenarios.start_scenarios(config.time_limit_s, has_anomaly=bool if early_stop is None else early_stop.catch_up)
         while scenarios.is_playing:
             if not self._goes_on(POLL_S, "the scenarios"):
                 return False
@@ -112,19 +96,17 @@ class LoadPhase:
 
     def _random_s(self) -> float:
         """Return how long the random load lasts from now on."""
-        config, steps = self._config, self._session.plan.schedule.steps
-        assignment = self._session.plan.assignment
-        if not self._scenarios.has_scenarios and assignment.scenarios is None:
-            return config.time_limit_s
-        if all(isinstance(step.fault, Scenario) for step in steps):
+        plan, limit_s = self._session.plan, self._config.time_limit_s
+        if plan.recipe is not None:
+            return plan.recipe.span_s
+        if not plan.has_scenarios:
+            return limit_s
+        if plan.has_only_scenarios:
             return 0.0
-        left_s = config.time_limit_s - assignment.spent_s - self._elapsed_s()
-        if config.schedule:
-            return max(left_s, min(config.time_limit_s, OPEN_ENDED_SHARE_S))
-        return max(left_s if is_given(config, "time_limit_s") else 0.0, self._session.plan.random_share_s)
+        return max(limit_s - self._elapsed_s(), min(limit_s, AFTER_SCENARIOS_S))
 
-    def _follow_faults(self) -> None:
-        session, limit_s = self._session, self._random_s()
+    def _follow_faults(self, limit_s: float) -> None:
+        session = self._session
         nemesis, liveness = session.nemesis, session.liveness
         began_ns, held_before_s = session.watch.now_ns(), nemesis.clock.held_s
 
@@ -138,7 +120,7 @@ class LoadPhase:
             if nemesis.late or self._config.schedule:
                 left_s += nemesis.clock.held_s - held_before_s
             if nemesis.late:
-                left_s += late_allowance_s(self._config)
+                left_s += _late_allowance_s(self._config)
             return POLL_S if liveness.waits_for else max(0.0, left_s)
 
         nemesis.start(optional_until_s=limit_s - LAST_START_S)
@@ -170,7 +152,6 @@ class LoadPhase:
 
     def _end(self) -> None:
         session, config, load_s = self._session, self._config, self._elapsed_s()
-        self.load_s = load_s
         with session.waiter.measure("the last heal"):
             self._scenarios.stop()
             session.quiesce()
@@ -185,6 +166,17 @@ class LoadPhase:
             if not config.stop_at_anomaly:  # a single run is worth its final reads, even after split votes
                 ending_s += session.probes.limits.usual_s
             session.end_within(ending_s, f"{ending_s:g} s after its first anomaly")
-        spare_s = 0.0 if self._scenarios.has_scenarios else LATE_S
-        if config.is_open_ended and load_s - session.nemesis.clock.held_s > config.time_limit_s + spare_s:
+        if self._scenarios.problem is not None:
+            session.record.update(**{PROBLEM: self._scenarios.problem})
+        if config.is_open_ended and load_s - session.nemesis.clock.held_s > config.time_limit_s + LATE_S:
             session.record.update(**{LOAD_KEY: float(round(load_s))})
+
+
+def _late_allowance_s(config: RunConfig) -> float:
+    """Return how many seconds the load may last beyond the time limit."""
+    limit_s = config.time_limit_s
+    if config.is_open_ended and config.pattern.mix == "brisk":
+        return MAX_DEFAULT_LOAD_S - limit_s
+    if config.schedule:  # the cluster sets the pace of queued faults, and may be slower than in the stored run
+        return min(limit_s, max(LATE_S, limit_s / 2))
+    return min(limit_s, LATE_S)

@@ -25,7 +25,6 @@ from capsize.config import (
 )
 from capsize.errors import UsageError
 from capsize.nemesis.faults import FAULTS, find
-from capsize.nemesis.scenario import SCENARIOS
 from capsize.run.plan.settings import Possible, generate_default_settings
 
 BRISK_ELECTIONS = 6
@@ -76,22 +75,6 @@ def resolve_defaults(config: RunConfig, possible: Possible) -> tuple[RunConfig, 
         groups = (*groups, run.outage)
     has_time = name == DEFAULT and not is_complete and pattern.mix == "brisk"
     return config, DefaultFaults(groups, own, POWER_LOSSES if has_time else ())
-
-
-def scenarios_of(config: RunConfig) -> list[str]:
-    """Return the scenarios that a run with default faults would play if all were possible.
-
-    The first run of a campaign has them all. The later ones deal them out, to meet other workloads, settings and seeds.
-    Runs with the usual sizes share those that need no snapshots, and the others those that snapshots do not hide.
-    """
-    if not config.has_default_faults:
-        return []
-    if (name := config.faults[0]) == DEFAULT:
-        return list(SCENARIOS)
-    usual_sizes = DEFAULT_RUNS[name].usual_sizes
-    alike = [each for each, run in DEFAULT_RUNS.items() if each != DEFAULT and run.usual_sizes == usual_sizes]
-    fitting = [each for each, kind in SCENARIOS.items() if kind.snapshots is not usual_sizes]
-    return fitting[alike.index(name) :: len(alike)]
 
 
 def profile_of(system: System) -> FaultProfile:

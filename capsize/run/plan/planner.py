@@ -14,7 +14,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from functools import cache, partial
+from functools import cache
 from pathlib import Path
 from random import Random
 
@@ -40,14 +40,12 @@ from capsize.nemesis.scenario import SCENARIOS, Scenario, built_in_scenario
 from capsize.nemesis.schedule import Schedule, parse, step_of
 from capsize.nemesis.target import check_target
 from capsize.nemesis.trigger import BecomesLeader
-from capsize.run.phases.load_time import random_share_s
 from capsize.run.plan import requirements, scenarios, time_faults
-from capsize.run.plan.assignment import Assignment
-from capsize.run.plan.defaults import DefaultFaults, explain_no_outage, profile_of, resolve_defaults, scenarios_of
-from capsize.run.plan.generated import generated_for_campaign
+from capsize.run.plan.defaults import DefaultFaults, explain_no_outage, profile_of, resolve_defaults
 from capsize.run.plan.missing_hooks import join_left_out
 from capsize.run.plan.recipe import Recipe, aim_schedule, at_known_failpoints, build_schedule
 from capsize.run.plan.run_recipes import default_recipe, named_recipe
+from capsize.run.plan.setup import LastCheck, Setup
 from capsize.run.plan.upgrade import blaming_then, check_upgrades, explain_upgrade, make_upgraded
 from capsize.workloads import WORKLOADS, Workload
 from capsize.workloads.framework import loading
@@ -65,7 +63,7 @@ class RunPlan:
     schedule: Schedule
     """The schedule for the nemesis; empty until the faults are known."""
     fault_names: tuple[str, ...] = ()
-    """The faults and scenarios of the config, or the default faults once they are chosen, without their scenarios."""
+    """The faults and scenarios of the config, or the default faults once they are chosen."""
     recipe: Recipe | None = None
     """What the schedule is built from; None if the user gave a file, or the faults are not known yet."""
     left_out: Mapping[str, str] = field(default_factory=dict[str, str])
@@ -73,18 +71,12 @@ class RunPlan:
     upgraded: System | None = None
     """The adapter with the options of `--then`."""
     default_faults: DefaultFaults | None = None
-    """None if the user named the faults. Otherwise the run also simulates the system's Raft library, and needs only
-    those faults to land for which a slow cluster left time."""
-    no_skips: str | None = None
-    """Why the run leaves out its skips of time, after a trial on an earlier cluster."""
-    unplayable: Mapping[str, str] = field(default_factory=dict[str, str])
-    """The scenarios of a default run that it does not play here, each with the reason."""
+    """None if the faults are named. Otherwise only those must land for which a slow cluster left time."""
     chosen_options: Mapping[str, str] = field(default_factory=dict[str, str])
     """The options whose values capsize chose instead of the adapter's defaults."""
     has_groups: bool = False
     """Whether the running cluster has shown several Raft groups."""
-    assignment: Assignment = field(default_factory=Assignment)
-    """What this cluster plays of a default run."""
+    setup: Setup = field(default_factory=Setup)
 
     @property
     def faults(self) -> tuple[type[Fault], ...]:
@@ -97,17 +89,14 @@ class RunPlan:
         return any(isinstance(step.fault, Scenario) for step in self.schedule.steps)
 
     @property
+    def has_only_scenarios(self) -> bool:
+        """Whether no random faults follow them."""
+        return {isinstance(step.fault, Scenario) for step in self.schedule.steps} == {True}
+
+    @property
     def scenario_timeout_s(self) -> float:
         """The timeout of a scenario's requests: that of the run, plus the time that an election may take."""
         return self.config.timeout_s + self.system.election_s
-
-    @property
-    def random_share_s(self) -> float:
-        """How long the load goes on after the scenarios."""
-        if self.recipe is not None:
-            return self.recipe.span_s
-        are_scenarios = {isinstance(step.fault, Scenario) for step in self.schedule.steps}
-        return 0.0 if are_scenarios == {True} else random_share_s(self.config, True in are_scenarios)
 
     @property
     def resolved_config(self) -> RunConfig:
@@ -121,7 +110,7 @@ class RunPlan:
         return frozenset[str]().union(*needs)
 
 
-def plan_run(config: RunConfig) -> RunPlan:
+def plan_run(config: RunConfig, setup: Setup | None = None) -> RunPlan:
     """Return the plan for `config`. Raises UsageError, Refused or AdapterError before anything is started.
 
     Default faults are chosen later, by `plan_for_backend`: they depend on the backend.
@@ -141,6 +130,7 @@ def plan_run(config: RunConfig) -> RunPlan:
     plan = RunPlan(config, workload.fit(system), workload, Schedule((), config.seed), config.faults)
     chosen_options = {name: value for name, value in config.options.items() if name not in given_options}
     plan = replace(plan, upgraded=upgraded, default_faults=default_faults, chosen_options=chosen_options)
+    plan = replace(plan, setup=setup or Setup())
     if config.schedule:
         text = read_given(Path(config.schedule), "--schedule")
         given = parse(text, where=config.schedule, nodes=_node_names(plan))
@@ -166,6 +156,7 @@ def plan_for_backend(plan: RunPlan, backend: Backend) -> RunPlan:
 def check_backend(plan: RunPlan, backend: Backend) -> None:
     """Raise as `plan_for_backend`, before the system is downloaded or a host is made. Builds no schedule."""
     if plan.default_faults is None:
+        _refuse_unplayable(plan, backend)
         requirements.check_backend(plan.config, plan.system, plan.schedule, backend)
     else:
         names, _ = _choose_default_faults(plan, backend)
@@ -173,29 +164,19 @@ def check_backend(plan: RunPlan, backend: Backend) -> None:
 
 
 def _plan_defaults(plan: RunPlan, backend: Backend) -> RunPlan:
-    """Return the plan with the scenarios and the faults of its default run."""
-    unplayable = _list_unplayable(plan, backend)
+    """Return the plan with the random faults of a default run."""
     names, left_out = _choose_default_faults(plan, backend)
-    playable = _playable(plan, unplayable)
-    is_covered = 2 * len(playable) >= len(SCENARIOS) and not plan.has_groups and has_objects(plan.workload)
-    explain = partial(explain_unplayable, plan=plan, backend=backend)
-    generated = generated_for_campaign(plan.config, plan.system, explain)
-    playable = [*generated[:1], *playable, *generated[1:]]
-    recipe = default_recipe(plan.config, plan.system, plan.workload, playable, choose(names), is_covered=is_covered)
-    if not plan.assignment.has_faults:
-        names = ()
-    plan = replace(plan, fault_names=names, left_out=left_out, unplayable=unplayable)
-    return _build(plan, plan.assignment.narrow(recipe))
+    playable = sum(not explain_unplayable(name, plan, backend) for name in SCENARIOS)
+    is_covered = 2 * playable >= len(SCENARIOS) and not plan.has_groups and has_objects(plan.workload)
+    recipe = default_recipe(plan.config, plan.system, plan.workload, choose(names), is_covered=is_covered)
+    return _build(replace(plan, fault_names=names, left_out=left_out), recipe)
 
 
-def _list_unplayable(plan: RunPlan, backend: Backend) -> dict[str, str]:
-    names = scenarios_of(plan.config)
-    reasons = {name: explain_unplayable(name, plan, backend) for name in names}
-    return {name: reason for name, reason in reasons.items() if reason}
-
-
-def _playable(plan: RunPlan, unplayable: Mapping[str, str]) -> list[type[Scenario]]:
-    return [SCENARIOS[name] for name in scenarios_of(plan.config) if name not in unplayable]
+def _refuse_unplayable(plan: RunPlan, backend: Backend) -> None:
+    """Raise Refused if capsize chose a scenario that the hosts or the running servers rule out."""
+    for name in plan.config.faults if plan.setup.is_chosen and not plan.config.schedule else ():
+        if built_in_scenario(name) and (reason := explain_unplayable(name, plan, backend)):
+            raise Refused(reason)
 
 
 def explain_unplayable(name: str, plan: RunPlan, backend: Backend) -> str:
@@ -206,7 +187,7 @@ def explain_unplayable(name: str, plan: RunPlan, backend: Backend) -> str:
         _explain_no_scenarios(plan)
         or scenarios.explain_wrong_workload(kind, config, plan.workload)
         or scenarios.explain_impossible_scenario(kind, config, plan.system, backend)
-        or scenarios.explain_unwanted_scenario(kind, config, plan.system)
+        or scenarios.explain_unwanted_scenario(kind, config, plan.system, obeys_list=True)
     )
 
 
@@ -406,24 +387,27 @@ def explain_unavailable(name: str, plan: RunPlan, backend: Backend) -> str:
         return reason
     if scenarios.name_in(name, (*plan.config.skipped_faults, *profile_of(plan.system).without)):
         return f"{name}: it is left out by another name"
-    return "" if plan.default_faults is None else scenarios.explain_unlisted(name, plan.system)
+    return scenarios.explain_unlisted(name, plan.system) if plan.setup.is_chosen else ""
 
 
 def _build(plan: RunPlan, recipe: Recipe) -> RunPlan:
     """Return the plan with the schedule for this recipe, and for the system as it is now."""
     requirements.check_pattern(plan.config, recipe.kinds)
     schedule = build_schedule(recipe, plan.config, plan.system, plan.workload)
-    return _validate(replace(plan, recipe=recipe, schedule=schedule))
+    is_built_in = bool(recipe.fixed) and all(built_in_scenario(step.kind) for step in recipe.fixed)
+    every_node = LastCheck.EVERY_NODE in plan.setup.last_checks and (recipe.is_default or is_built_in)
+    return _validate(replace(plan, recipe=recipe, schedule=replace(schedule, every_node=every_node)))
 
 
 def plan_for_running_servers(plan: RunPlan, cluster: Cluster) -> RunPlan:
-    """Return the plan without the scenarios and the default faults of time that do not suit the running servers.
+    """Return the plan without the default faults of time that do not suit the running servers.
 
     Raises Refused if the user named such a fault. In a given schedule, its steps are skipped with the reason.
     """
     plan = replace(plan, has_groups=len(cluster.groups.names) > 1)
-    unplayable = _list_unplayable(plan, cluster.backend)
-    if plan.default_faults is not None and (plan.has_groups or unplayable.keys() != plan.unplayable.keys()):
+    if plan.default_faults is None:
+        _refuse_unplayable(plan, cluster.backend)
+    else:
         plan = _plan_defaults(plan, cluster.backend)
     plan = _without_unwanted_skips(plan)
     kinds = [kind for kind in plan.faults if kind.needs & {"clock", "skip"}]
@@ -434,7 +418,7 @@ def plan_for_running_servers(plan: RunPlan, cluster: Cluster) -> RunPlan:
     if plan.default_faults is not None and "monotonic" in refused and not_allowed:
         refused.setdefault("clock", not_allowed)
     reasons = {kind.word: refused[need] for kind in kinds for need in kind.needs & refused.keys()}
-    if reasons and plan.default_faults is None:
+    if reasons and plan.default_faults is None and not plan.setup.is_chosen:
         name, why = next(iter(reasons.items()))
         raise Refused(f"--faults: {name}: {why}")
     return _leave_out(plan, reasons)
@@ -442,7 +426,7 @@ def plan_for_running_servers(plan: RunPlan, cluster: Cluster) -> RunPlan:
 
 def _without_unwanted_skips(plan: RunPlan) -> RunPlan:
     """Return the plan without any skip, even a named one, if a trial or --skip-faults rules them out."""
-    why = "--skip-faults names it" if SkipTime.word in plan.config.skipped_faults else plan.no_skips
+    why = "--skip-faults names it" if SkipTime.word in plan.config.skipped_faults else plan.setup.traits.no_skips
     if why is None or "skip" not in plan.needs:
         return plan
     return _leave_out(replace(plan, schedule=time_faults.without_skips(plan.schedule)), {SkipTime.word: why})

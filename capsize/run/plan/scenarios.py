@@ -10,7 +10,7 @@ from random import Random
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.request_ids import NEEDS_REQUEST_IDS
 from capsize.cluster.system import OPTIONAL, System
-from capsize.config import FaultProfile, RunConfig
+from capsize.config import FaultProfile, RunConfig, SchedulePattern
 from capsize.errors import Refused, UsageError
 from capsize.history.cluster.fault_table import fault_facts
 from capsize.nemesis.fault import Fault
@@ -53,6 +53,13 @@ def steps_in_rounds(kinds: Sequence[type[Scenario]], fill_s: float = 0.0) -> tup
     """Return a required step for each scenario, and as many optional rounds as could fit into `fill_s`."""
     rounds = max(1, math.ceil(fill_s / SHORTEST_PLAY_S / max(1, len(kinds))))
     return tuple(scenario_step(kind, nth, optional=nth > 0) for nth in range(rounds) for kind in kinds)
+
+
+def quiet_start_s(config: RunConfig) -> float:
+    """Return the seconds of load before the scenarios: a quiet start that was named, or is longer than usual."""
+    pattern = config.pattern
+    is_wanted = "quiet_start" in pattern.given or pattern.quiet_start > SchedulePattern().quiet_start
+    return pattern.quiet_start if is_wanted else 0.0
 
 
 def explain_wrong_workload(kind: type[Scenario], config: RunConfig, workload: Workload) -> str:
@@ -105,8 +112,13 @@ def explain_impossible_scenario(kind: type[Scenario], config: RunConfig, system:
     return requirements.explain_backend(config, system, scenario_step(kind), backend, is_default=True)
 
 
-def explain_unwanted_scenario(kind: type[Scenario], config: RunConfig, system: System) -> str:
-    """Return why a scenario is played only if the user names it; "" if capsize may choose it."""
+def explain_unwanted_scenario(
+    kind: type[Scenario], config: RunConfig, system: System, *, obeys_list: bool = False
+) -> str:
+    """Return why a scenario is played only if the user names it; "" if capsize may choose it.
+
+    With `obeys_list`, it must rest on the faults of the adapter's plain list of default faults, if there is one.
+    """
     rests_on = (*kind.faults, "snapshot") if kind.snapshots else kind.faults
     for name in (kind.word, *rests_on, *AMOUNTS_TO.get(kind.word, ())):
         named = "it" if name == kind.word else name
@@ -118,7 +130,7 @@ def explain_unwanted_scenario(kind: type[Scenario], config: RunConfig, system: S
         reasons = [requirements.explain_unfair(fault, system) for fault in FAULTS[name].examples() if system.unfair]
         if reasons and all(reasons):
             return reasons[0]
-        if config.has_default_faults and (reason := explain_unlisted(name, system)):
+        if obeys_list and (reason := explain_unlisted(name, system)):
             return reason
     if config.pattern.quorum == "keep" and kind.takes_quorum:
         return "it takes the quorum, and --quorum is keep"

@@ -61,14 +61,21 @@ def generate_default_settings(config: RunConfig, run: DefaultRun, possible: Poss
     return config
 
 
-def vary_snapshots(config: RunConfig, given: Collection[str], possible: Possible, *, more: bool) -> dict[str, str]:
+def vary_snapshots(
+    config: RunConfig, given: Collection[str], possible: Possible, *, more: bool, only_forcing: bool = False
+) -> dict[str, str]:
     """Return other values for the sizes and times of `config`, with which the system takes more or fewer snapshots.
 
     No adapter says which option that is, so all go to their smallest value, or to their largest. Those in `given` stay.
+    With `only_forcing`, so do those that none of the adapter's rare states names, unless these name none at all.
     The result is empty if `config` has these values already.
     """
     varied: dict[str, str] = {}
-    for name, values in load(config.system).drawn.items():
+    system = load(config.system)
+    forcing = {name for state in system.states.values() for name in state.options if name in system.drawn}
+    for name, values in system.drawn.items():
+        if only_forcing and forcing and name not in forcing:
+            continue
         if name in given or len(values) < 2 or not _is_size_or_time(values):
             continue
         current = config.options.get(name, values[0])
@@ -122,12 +129,12 @@ def _size_of(value: str) -> _Size | None:
 
 
 def _is_size_or_time(values: Sequence[str]) -> bool:
-    """Return whether an option has numbers among its values; one without is a switch.
+    """Return whether an option has amounts among its values; one without is a switch.
 
-    >>> [_is_size_or_time(values) for values in (("2m", "always"), ("", "snapCount=100"), ("read-index", "lease"))]
+    >>> [_is_size_or_time(values) for values in (("2m", "always"), ("", "snapCount=100"), ("v2", "v1"))]
     [True, True, False]
     """
-    return any(character.isdigit() for value in values for character in value)
+    return any(re.search(r"(^|[\s=:])\d", value) for value in values)
 
 
 def _try_option(config: RunConfig, name: str, value: str, possible: Possible) -> RunConfig:

@@ -53,14 +53,19 @@ class Lagging:
     def __init__(self, session: ClusterControl, compaction: Compaction, fill: Callable[[int], int]) -> None:
         self._session, self._compaction, self._fill = session, compaction, fill
         self._gaps: dict[str, Gap] = {}
-        self._effort = 0
+        self.effort = 0
         self._enough: int | None = None
         """The effort with which a node has last received a snapshot."""
         self._never: str | None = None
 
+    @property
+    def has_sufficed(self) -> bool:
+        """Whether a node has received a snapshot with the present effort."""
+        return self._enough == self.effort
+
     def leave_behind(self, node: Node) -> None:
         """Fill the log, and let the others take snapshots, until `node` should need one."""
-        session, effort = self._session, EFFORTS[self._effort]
+        session, effort = self._session, EFFORTS[self.effort]
         if self._never is not None:
             raise NoSnapshot(self._never)
         leader = session.leader(without=node)
@@ -137,18 +142,18 @@ class Lagging:
         else:
             is_received = gap.is_compacted and bool(watch.operations())
         if is_received:
-            self._enough = self._effort
+            self._enough = self.effort
         return is_received
 
     def _try_harder(self, node: Node) -> NoReturn:
         session, reason = self._session, f"{node.name} caught up from the log"
         may_restart = session.can("kill") and session.run.config.pattern.quorum != "keep"
         efforts = [effort for effort in EFFORTS if may_restart or not effort.restarts]
-        if self._effort + 1 < len(efforts) and not self._compaction.has_seen_none:
-            self._effort += 1
+        if self.effort + 1 < len(efforts) and not self._compaction.has_seen_none:
+            self.effort += 1
             raise WorthAnotherTry(reason)
         if self._enough is not None:  # the leader does send snapshots, so this node must have had the entries already
-            self._effort = self._enough
+            self.effort = self._enough
             raise WantsSnapshots(reason)
         self._never = f"{reason}; {self._compaction.why_none if self._compaction.has_seen_none else ADVICE}"
         raise NoSnapshot(self._never)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import logging
 from collections.abc import Callable
+from dataclasses import replace
 from functools import partial
 
 from capsize.errors import Refused, StoreError, UsageError, in_words, line_of
@@ -15,6 +16,7 @@ from capsize.nemesis.step import Step
 from capsize.run.cluster_run import ClusterRun
 from capsize.run.monitors.proxy_check import connections_warning
 from capsize.run.plan.scenarios import SUBJECTS
+from capsize.run.plan.setup import Traits
 from capsize.run.scenarios.builtin import function_of
 from capsize.run.scenarios.control import LeftBehind
 from capsize.run.scenarios.every_node import look_at_every_node, still_serves
@@ -52,6 +54,7 @@ class ScenarioPlayer:
         ]
         self._session = Session(run)
         self._session.connect()
+        self._session.recall(run.plan.setup)
         self._waiter = run.waiter.child()
         self._thread: SupervisedThread | None = None
         self._last_subject: str | None = None
@@ -78,6 +81,11 @@ class ScenarioPlayer:
     def progress(self) -> tuple[str, int] | None:
         """The name of the scenario that is being played, and how many are left."""
         return None if self._current is None else (self._current, self._left)
+
+    def traits(self) -> Traits:
+        """Return what is known about the server now."""
+        plan = self._run.plan
+        return replace(self._session.traits(), has_groups=plan.has_groups, hooks=frozenset(plan.system.capabilities()))
 
     def start_scenarios(self, seconds: float, has_anomaly: Callable[[], bool]) -> None:
         """Pause the random load, and start to play the scenarios.

@@ -54,7 +54,7 @@ class Recording:
         try:
             yield self
         except (NotLanded, Refused) as reason:
-            remedies = {"hidden": HiddenBySnapshot, "wants_snapshots": WantsSnapshots}
+            remedies = {"hidden": HiddenBySnapshot, "wants_snapshots": WantsSnapshots, "impossible": Refused}
             self.skip(str(reason), **{key: True for key, kind in remedies.items() if isinstance(reason, kind)})
             raise
         self.write("probe", landed=True, detail=self.seen)

@@ -30,6 +30,7 @@ from capsize.nemesis.trigger import Failpoint, RecordedPoint
 from capsize.run.clients.load import Load
 from capsize.run.cluster_run import ClusterRun
 from capsize.run.plan.scenarios import name_in
+from capsize.run.plan.setup import Setup, Traits
 from capsize.run.scenarios import crash_points, races
 from capsize.run.scenarios.blocks import block, calling_line
 from capsize.run.scenarios.calls_beside import CallsBeside
@@ -53,6 +54,7 @@ HOLD_S = 0.4
 DELAY_MS = 80.0
 ARMING_S = 0.05
 FAILS_WITHIN_S = 5.0
+MAX_ELECTIONS = 9
 
 
 class ExpectationFailed(AssertionError):
@@ -87,6 +89,22 @@ class Session(ClusterControl):
     def connect(self) -> None:
         super().connect()
         self.requests.connect()
+
+    def recall(self, setup: Setup) -> None:
+        """Take the test's share of crash points, and what earlier tests have learned."""
+        traits, self.share = setup.traits, setup.share
+        self.elections_s, self.notes = list(traits.elections_s), dict(traits.notes)
+        self.has_hidden_snapshots, self._lagging.effort = traits.has_hidden_snapshots, traits.snapshot_effort
+
+    def traits(self) -> Traits:
+        """Return what later tests can use. A user's scenario may leave anything in `notes`, so it passes none on."""
+        return replace(
+            self.run.plan.setup.traits,
+            elections_s=tuple(self.elections_s[-MAX_ELECTIONS:]),
+            snapshot_effort=self._lagging.effort if self._lagging.has_sufficed else 0,
+            has_hidden_snapshots=self.has_hidden_snapshots,
+            notes=self.notes if self.run.plan.setup.is_chosen else {},
+        )
 
     @contextlib.contextmanager
     def playing(

@@ -69,7 +69,7 @@ class SurvivalExperiment:
         self._changes: list[Mismatch] = []
         self._fills = 0
 
-    def run(self) -> bool:
+    def run(self, *, takes_steps: bool = True) -> bool:
         """Compare the nodes, and take the steps until one fails. Return whether further requests make sense."""
         observer = self._observer
         with self._recorder.live.timeline() as timeline:
@@ -86,7 +86,7 @@ class SurvivalExperiment:
         try:
             facts = {"by_scenarios": [step.value for step in replaced]} if replaced else {}
             is_fit = self._compare(observer.begin(SurvivalStep.LOAD, queries=observer.kinds_of_queries(), **facts))
-            for step in self._order(replaced):
+            for step in self._order(replaced) if takes_steps else ():
                 if not is_fit:
                     break
                 if exempt:  # the other nodes alone may have no quorum

@@ -50,7 +50,9 @@ class TimeSteps:
         """Return why the run must start again without skips; None if it can go on."""
         session = self._session
         session.recorder.nemesis(LINE, {FOLLOWS_SKIPS: False})
-        if session.plan.no_skips is not None:  # a store outside the nodes' folders may still have the trial's objects
+        if (
+            session.plan.setup.traits.no_skips is not None
+        ):  # a store outside the nodes' folders may still have the trial's objects
             self._workload.script_objects(TRIAL_KEYS)
         if not self._has_skips:
             return None

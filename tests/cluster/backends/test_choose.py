@@ -12,7 +12,6 @@ from typing import Any, NoReturn
 
 import pytest
 
-from capsize.campaign.matrix import where
 from capsize.cluster.backends.choose import choose_backend
 from capsize.cluster.backends.docker_engine import engine_address
 from capsize.cluster.backends.local import LocalBackend
@@ -20,6 +19,7 @@ from capsize.cluster.backends.run_manifest import run_manifests
 from capsize.config import RunConfig
 from capsize.errors import BackendError, UsageError
 from capsize.run.plan.planner import create_cluster, plan_run
+from capsize.suite.campaign import where
 
 NOWHERE = "unix:///nowhere/docker.sock"
 VERSION = {"Version": "28.3.0", "ApiVersion": "1.51", "MinAPIVersion": "1.24", "Os": "linux", "Arch": "amd64"}

@@ -33,7 +33,9 @@ def warm_up(make_client, has_scenarios=False):
         node=lambda name: name,
         probe_requests=SimpleNamespace(query=lambda: Invocation("read", "spare")),
     )
-    plan = SimpleNamespace(system=system, workload=workload, config=SimpleNamespace(timeout_s=60.0), random_share_s=5)
+    plan = SimpleNamespace(
+        system=system, workload=workload, config=SimpleNamespace(timeout_s=60.0), has_only_scenarios=False
+    )
     plan.has_scenarios, plan.scenario_timeout_s = has_scenarios, 75.0
     warm_up_programs(plan, cluster)
 

@@ -96,7 +96,7 @@ def test_a_real_server_gets_the_remedy_before_the_load(tmp_path, monkeypatch, sy
     (tmp_path / "direct_pebble.py").write_text(BYPASSING)
     monkeypatch.chdir(tmp_path)
     plan = plan_run(RunConfig(seed=1, system=system, nodes=3, faults=("partition",), backend="local", disk="plain"))
-    session = ClusterRun(plan, RunRecord(plan, tmp_path / "store", argv=(), campaign=""))
+    session = ClusterRun(plan, RunRecord(plan, tmp_path / "store"))
     session.open()
     session.warn_if_bypassed(proxy_check.connections_warning)  # as after a missed scenario; it says so only once
     session.close()

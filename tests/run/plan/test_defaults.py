@@ -9,7 +9,6 @@ from fake_cluster import World, cluster_of
 from variants import long_except
 
 from capsize.api.run_config import run_config
-from capsize.campaign.matrix import matrix
 from capsize.cli import options
 from capsize.cli.commands.run import run
 from capsize.cluster.loading.declarations import ATTRIBUTES
@@ -27,6 +26,7 @@ from capsize.errors import UsageError
 from capsize.nemesis.schedule import parse as parse_schedule
 from capsize.nemesis.trigger import After
 from capsize.run.plan.planner import RunPlan, plan_for_backend, plan_run
+from capsize.suite.campaign import matrix
 
 ETCD = RunConfig(seed=1, system="etcd")
 VARIED = ("workload", "concurrency", "rate")

@@ -12,6 +12,7 @@ from capsize.history import store
 from capsize.history.verdict import Axis
 from capsize.nemesis.fault import Skip
 from capsize.run.plan.planner import CreatedCluster
+from capsize.run.plan.setup import Setup
 from capsize.run.runner import TRIAL_FOLDER, run
 
 pytestmark = [pytest.mark.slow, pytest.mark.realtime]
@@ -34,7 +35,7 @@ def execute(tmp_path, monkeypatch):
             (tmp_path / "steps.json").write_text(json.dumps({"steps": steps}))
             settings["schedule"] = str(tmp_path / "steps.json")
         config = RunConfig(seed=7, system="fake_cluster:FakeSystem", time_limit_s=1.0, **settings)
-        finished = run(config, tmp_path / "store", open_backend=place, is_generated=is_generated)
+        finished = run(config, tmp_path / "store", Setup(is_chosen=is_generated), open_backend=place)
         return finished, {step["kind"] for step in store.read_json(finished.folder / store.SCHEDULE)["steps"]}
 
     monkeypatch.setattr("capsize.run.runner.TimeSteps", SimpleNamespace(of=trial))

@@ -13,6 +13,7 @@ from capsize.cluster.systems.raft import ReferenceRaft
 from capsize.config import RunConfig
 from capsize.errors import Refused
 from capsize.run.plan.planner import explain_left_out, plan_for_backend, plan_for_running_servers, plan_run
+from capsize.run.plan.setup import Setup, Traits
 from capsize.workloads.register import Registers
 
 
@@ -97,7 +98,7 @@ def test_a_class_with_timers_gets_few_skips():
 def test_a_failed_trial_or_the_option_removes_even_named_skips():
     plan, cluster = planned("etcd", mine(Timed), faults=("skip-time", "kill"))
     by_option = replace(plan, config=replace(plan.config, skip_faults="skip-time"))
-    for each in (replace(plan, no_skips="it counts ticks"), by_option):
+    for each in (replace(plan, setup=Setup(traits=Traits(no_skips="it counts ticks"))), by_option):
         final = plan_for_running_servers(each, cluster)
         assert {step.kind for step in final.schedule.steps} == {kind.word for kind in final.faults} == {"kill"}
         assert final.left_out["skip-time"]

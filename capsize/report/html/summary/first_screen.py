@@ -7,7 +7,6 @@ from dataclasses import dataclass
 
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
-from capsize.report.checklist import NO_CONFIRMATION, retest_commands
 from capsize.report.html.imported import length_text
 from capsize.report.html.timeline.faults import RECORDED, FaultRow
 from capsize.report.stored_run import StoredRun
@@ -46,10 +45,6 @@ def heading_of(
     commands = (
         [summary.next_step] if summary else [each.text("command") for each in _untested(run).children("commands")]
     )
-    if summary is not None and (retests := retest_commands(run.verdict, run.facts)):
-        shrink = f". To confirm one, first run `{summary.next_step}`" if summary.next_step else ""
-        lines.append(("Note", f"{_capitalized(NO_CONFIRMATION, ())}{shrink}"))
-        commands = [*retests]
     return Heading(run.word or "unknown", _facts(run, history, faults), headline, lines, [*filter(None, commands)])
 
 

@@ -22,11 +22,11 @@ class FamilyRow:
     """What would test it; None if it landed."""
 
 
-def count_families(runs: Iterable[Finished]) -> list[FamilyRow]:
+def count_families(tests: Iterable[Finished]) -> list[FamilyRow]:
     """Return the rows of each system that had a run with default faults; families that landed come first."""
     by_system: dict[str, list[Finished]] = {}
-    for run in runs:
-        by_system.setdefault(run.config.system, []).extend(run.clusters or [run])
+    for test in tests:
+        by_system.setdefault(test.config.system, []).append(test)
     return [row for own in by_system.values() if any(run.families for run in own) for row in _count(own)]
 
 

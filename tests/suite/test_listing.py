@@ -1,9 +1,9 @@
-"""Which scenarios a run plays, in which order, and how much time the random faults get after them."""
+"""Which tests a run has, what each of them gets, and why the others do not apply."""
 
 import json
 import shlex
-from dataclasses import replace
-from itertools import combinations
+from contextlib import nullcontext
+from itertools import combinations, islice
 from pathlib import Path
 
 import pytest
@@ -19,9 +19,8 @@ from capsize.cluster.system import GroupStatus, NodeStatus
 from capsize.config import DEFAULT_RUNS, FaultProfile
 from capsize.errors import Refused, UsageError
 from capsize.nemesis.parts import Combination
-from capsize.nemesis.scenario import MAX_PLAY_S, QUEUE, SCENARIOS, Scenario, built_in_scenario
+from capsize.nemesis.scenario import QUEUE, SCENARIOS, Scenario
 from capsize.nemesis.schedule import parse
-from capsize.run.phases.load_time import quiet_start_s
 from capsize.run.plan.planner import (
     RunPlan,
     explain_unavailable,
@@ -30,15 +29,39 @@ from capsize.run.plan.planner import (
     plan_for_running_servers,
     plan_run,
 )
+from capsize.run.plan.setup import LastCheck, Setup
+from capsize.suite.listing import Listing
 
 POWER_LOSSES = ("power-loss:renames", "power-loss:all")
 EVERYTHING = tuple(CAPABILITIES)
 
 
-def planned(words: str = "", able: tuple[str, ...] = EVERYTHING) -> RunPlan:
+def config_of(words):
     with run.make_context("run", shlex.split(f"--seed 1 {words}")) as context:
-        plan = plan_run(run_config(**options.only_given(context.params)))
+        return run_config(**options.only_given(context.params))
+
+
+def planned(words="", able=EVERYTHING, setup=None) -> RunPlan:
+    """Return the plan of one cluster: for the default faults, or for all that is named."""
+    plan = plan_run(config_of(words), setup)
     return plan_for_ready_cluster(plan_for_backend(plan, cluster_of(World(), plan.system, able).backend))
+
+
+def listing(words="", able=EVERYTHING):
+    config = config_of(words)
+    return Listing(config, cluster_of(World(), plan_run(config).system, able).backend)
+
+
+def listed(words="", able=EVERYTHING):
+    return {test.name: test for test in listing(words, able).tests()}
+
+
+def obstacles(words="", able=EVERYTHING):
+    return {name: test.obstacle for name, test in listed(words, able).items() if test.obstacle}
+
+
+def scenarios(words=""):
+    return list(dict.fromkeys(test.scenario for test in listed(words).values() if test.scenario and not test.obstacle))
 
 
 def played(plan: RunPlan) -> list[str]:
@@ -49,18 +72,50 @@ def faults(plan: RunPlan) -> set[str]:
     return {step.kind for step in plan.schedule.steps if not isinstance(step.fault, Scenario)}
 
 
-@pytest.mark.parametrize("seed", range(3))
-def test_a_default_run_plays_every_scenario_and_then_its_faults(seed: int) -> None:
-    plan = planned(f"--seed {seed}")
-    first = plan.schedule.steps[: len(SCENARIOS)]
-    assert [step.kind for step in first] == played(plan) == list(SCENARIOS)
-    assert {(step.optional, step.queue, step.duration_s) for step in first} == {(True, QUEUE, MAX_PLAY_S)}
+def test_a_default_run_has_a_test_for_every_scenario_and_one_for_its_faults() -> None:
+    tests, plan = listed(), planned()
+    assert scenarios() == list(SCENARIOS)
+    assert [name for name, test in tests.items() if test.scenario is None][:2] == ["random", "aged"]
+    assert len({test.config.seed for test in tests.values()}) == len(tests)
     assert faults(plan) == {
         "partition", "kill-leader", "pause-disk", "slow-disk:followers", "transfer-leader:failing", "crash-point",
         "transfer-leader:late", "partition:long", "snapshot", "transfer-leader",
     }  # fmt: skip
-    assert (plan.unplayable, plan.left_out) == ({}, {})
+    assert (played(plan), plan.left_out, plan.schedule.every_node) == ([], {}, True)
     assert parse(plan.schedule.to_text(), where="schedule.json") == plan.schedule
+
+
+def test_each_test_gets_the_nodes_the_options_and_the_workload_that_it_needs() -> None:
+    tests = listed()
+    for test in (test for test in tests.values() if test.scenario):
+        kind = SCENARIOS[test.scenario]
+        assert (test.config.nodes, test.config.workload) == (max(3, kind.nodes), kind.workload or "register")
+    every = {name: tests[name].config.options.get("snapshot_every") for name in ("restart", "installed-snapshot")}
+    assert every == {"restart": "10000", "installed-snapshot": "10"}
+    assert listed("--faults restart")["restart"].config.options == tests["restart"].config.options
+
+
+def test_what_the_user_names_is_obeyed() -> None:
+    configs = [test.config for test in listed("--nodes 5 --opt snapshot_every=77 --workload kv").values()]
+    assert {(each.nodes, each.options["snapshot_every"], each.workload) for each in configs} == {(5, "77", "kv")}
+
+
+def test_a_default_run_also_tests_the_default_settings_and_changes_no_switch(monkeypatch) -> None:
+    monkeypatch.setattr(load("raft"), "drawn", {"append_max": ("128", "2"), "disk_format": ("v2", "v1")})
+    tests = listed()
+    assert (tests["no-fault"].config.options, tests["aged"].config.options) == ({}, {})
+    assert tests["new-leader"].config.options == {"append_max": "2"}
+
+
+def test_crash_points_are_spread_over_several_tests() -> None:
+    shares = [test.setup.share for test in listed().values() if test.scenario == "snapshot-crash"]
+    assert shares == [(0, 2), (1, 2)]
+
+
+def test_a_class_gets_one_test_of_its_state_and_one_of_its_deadlines() -> None:
+    tests = listed(f"--system {Path(__file__).parents[2]}/bench/planted/leased/capsize-tests/system.toml")
+    owners = {check: [name for name, test in tests.items() if check in test.setup.last_checks] for check in LastCheck}
+    assert (owners[LastCheck.STATE], owners[LastCheck.DEADLINES]) == (["state"], ["deadlines"])
 
 
 @pytest.mark.parametrize(
@@ -70,12 +125,12 @@ def test_a_default_run_plays_every_scenario_and_then_its_faults(seed: int) -> No
         ("--time-limit 20", 8, 6),
         ("--time-limit 300", 240, 80),
         ("--system zookeeper", 30, 10),
-        ("--system zookeeper --time-limit 30", 18, 6),
+        ("--system zookeeper --time-limit 30", 30, 10),
     ],
 )
 def test_the_random_faults_get_a_share_of_the_time(words: str, share_s: float, outage_s: float) -> None:
     plan = planned(words)
-    assert plan.random_share_s == share_s
+    assert plan.recipe.span_s == share_s
     assert share_s / 3 < max(step.at_s for step in plan.schedule.steps) < share_s
     assert [step.duration_s for step in plan.schedule.steps if step.fault.is_outage] == [outage_s]
 
@@ -100,7 +155,7 @@ def test_kill_again_stays_if_the_adapter_names_it(monkeypatch: pytest.MonkeyPatc
 
 def test_an_adapter_keeps_its_own_faults_after_the_scenarios() -> None:
     plan = planned("--system nats")
-    assert "installed-snapshot" in played(plan)
+    assert "installed-snapshot" in scenarios("--system nats")
     assert set(plan.fault_names) == {"hand-over:lost", "lead-after-restart", "kill-all", "late-return"}
 
 
@@ -121,67 +176,54 @@ def test_an_adapter_keeps_its_own_faults_after_the_scenarios() -> None:
         ("--workload bank", "resent-commands", "needs objects"),
     ],
 )
-def test_a_scenario_that_is_not_played_has_a_reason_but_no_line(words: str, name: str, reason: str) -> None:
-    plan = planned(words)
-    assert plan.unplayable[name].startswith(reason)
-    assert played(plan) == [each for each in SCENARIOS if each not in plan.unplayable]
-    assert name not in plan.left_out
+def test_a_scenario_that_does_not_apply_has_a_reason(words: str, name: str, reason: str) -> None:
+    assert obstacles(words)[name].startswith(reason)
 
 
 def test_commands_are_sent_again_only_to_a_server_that_recognises_ids(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(load("raft"), "deduplicates_requests", False)
-    assert "deduplicates_requests" in planned().unplayable["resent-commands"]
+    assert "deduplicates_requests" in obstacles()["resent-commands"]
     with pytest.raises(Refused, match="deduplicates_requests"):
         planned("--faults resent-commands")
 
 
-def test_a_quiet_start_comes_before_the_scenarios_and_out_of_the_time_limit() -> None:
-    plan = planned("--time-limit 30 --quiet-start 10")
-    assert (quiet_start_s(plan.config), plan.random_share_s) == (10, 8)
-    assert min(step.at_s for step in plan.schedule.steps if not isinstance(step.fault, Scenario)) < 1
-    assert quiet_start_s(planned().config) == 0
-
-
 def test_the_backend_rules_out_scenarios() -> None:
-    plan = planned(able=("processes", "network"))
-    assert set(plan.unplayable) == {name for name, kind in SCENARIOS.items() if kind.needs - {"processes", "network"}}
-    assert plan.unplayable["restart:power"].startswith("needs disks")
+    skipped = obstacles(able=("processes", "network"))
+    assert set(skipped) == {name for name, kind in SCENARIOS.items() if kind.needs - {"processes", "network"}}
+    assert skipped["restart:power"].startswith("needs disks")
 
 
 def test_scenarios_that_need_a_disk_have_one_reason_if_there_is_none() -> None:
-    plan = plan_for_backend(plan_run(run_config(seed=1)), LocalBackend("test-no-disks", disk="plain"))
-    reasons = {plan.unplayable[name] for name in ("restart:power", "snapshot-crash", "failing-disk")}
+    tests = Listing(run_config(seed=1), LocalBackend("test-no-disks", disk="plain")).tests()
+    reasons = {test.obstacle for test in tests if test.name in ("restart:power", "snapshot-crash", "failing-disk")}
     assert reasons == {"needs disks, which local cannot do here: disks were switched off"}
 
 
 def test_what_is_unfair_to_a_system_is_not_done_by_a_scenario_either(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(load("raft"), "unfair", {"restarts": "it keeps its state in memory"})
     monkeypatch.setattr(load("raft"), "default_faults", FaultProfile(without=["pause-process", "second-term"]))
-    plan = planned()
-    assert not [name for name in played(plan) if SCENARIOS[name].needs & {"processes", "power"}]
-    assert plan.unplayable["restart:power"] == plan.unplayable["join"] == "it keeps its state in memory"
-    assert plan.unplayable["old-leader:paused"] == "default_faults.without names pause-process"
-    assert plan.unplayable["second-term"] == "default_faults.without names it"
+    skipped, names = obstacles(), [*scenarios(), *listed()["aged"].config.faults]
+    assert not [name for name in names if SCENARIOS[name].needs & {"processes", "power"}]
+    assert skipped["restart:power"] == skipped["join"] == "it keeps its state in memory"
+    assert skipped["old-leader:paused"] == "default_faults.without names pause-process"
+    assert skipped["second-term"] == "default_faults.without names it"
 
 
 def test_a_plain_list_of_default_faults_allows_only_the_scenarios_that_rest_on_them(monkeypatch) -> None:
     monkeypatch.setattr(load("raft"), "default_faults", [("pause-process",)])
-    assert played(planned()) == ["no-fault", "second-term"]
+    assert {fault for name in scenarios() for fault in SCENARIOS[name].faults} <= {"pause-process"}
     monkeypatch.setattr(load("raft"), "default_faults", [("partition:long",), ("kill-leader",)])
-    plan = planned()
-    assert {fault for name in played(plan) for fault in SCENARIOS[name].faults} == {
-        "kill", "crash-point", "partition", "one-way", "lose-replies",
-    }  # fmt: skip
-    assert plan.unplayable["restart:power"] == "default_faults has no fault like power-loss"
+    assert "old-leader:deaf" in scenarios()
+    assert obstacles()["restart:power"] == "default_faults has no fault like power-loss"
     monkeypatch.setattr(load("raft"), "default_faults", [("partition",), ("kill",), ("remove-member",)])
-    assert planned().unplayable["join"] == "default_faults has no fault like wipe-rejoin"
+    assert obstacles()["join"] == "default_faults has no fault like wipe-rejoin"
     assert played(planned("--faults restart:power")) == ["restart:power"]
 
 
 @pytest.mark.parametrize("skipped", ["shape", "delay"])
 def test_no_scenario_delays_messages_if_that_is_skipped(skipped: str) -> None:
     plan = planned(f"--skip-faults {skipped}")
-    assert "lost-tail:figure-8" not in played(plan)
+    assert "lost-tail:figure-8" in obstacles(f"--skip-faults {skipped}")
     assert explain_unavailable("shape", plan, cluster_of(World(), plan.system, EVERYTHING).backend)
 
 
@@ -205,17 +247,17 @@ def test_a_target_that_describes_the_scenarios_node_is_accepted(tmp_path: Path, 
 
 def test_a_workload_without_objects_gets_the_scenarios_and_keeps_all_its_faults() -> None:
     plan = planned("--workload bank")
-    assert played(plan) == [name for name in SCENARIOS if name != "resent-commands"]
+    assert {"restart", "join"} <= set(scenarios("--workload bank"))
     assert set(plan.fault_names) >= set(planned().fault_names)
-    assert plan.random_share_s == 30
+    assert plan.recipe.span_s == 30
 
 
 def test_a_system_without_status_gets_more_time_for_its_faults(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(load("raft"), "capabilities", lambda self: frozenset())
     plan = planned()
-    assert played(plan) == ["no-fault", "restart:power"]
+    assert scenarios() == [name for name, kind in SCENARIOS.items() if not kind.hooks]
     assert {"kill-all", "partition", "pause-process", "partition:long"} <= faults(plan)
-    assert plan.random_share_s > 20
+    assert plan.recipe.span_s > 20
 
 
 @pytest.mark.parametrize("has_hook", [False, True])
@@ -227,45 +269,46 @@ def test_a_cluster_that_shows_several_groups_keeps_all_its_faults(monkeypatch, h
     assert plan_for_running_servers(plan, cluster) == plan
     cluster.groups.hear("n1", NodeStatus("n1", groups={name: GroupStatus("n1") for name in ("a", "b")}))
     plan = plan_for_ready_cluster(plan_for_running_servers(plan, cluster))
-    assert played(plan) == (list(SCENARIOS) if has_hook else [])
-    assert all("the hook group_of" in reason for reason in plan.unplayable.values())
+    with nullcontext() if has_hook else pytest.raises(Refused, match="the hook group_of"):
+        plan_for_running_servers(planned("--faults restart", setup=Setup(is_chosen=True)), cluster)
     assert set(plan.fault_names) == {*planned("--workload bank").fault_names, *(() if has_hook else POWER_LOSSES)}
 
 
 @pytest.mark.slow
-def test_the_later_runs_of_a_campaign_share_the_scenarios_and_keep_the_time_for_their_faults() -> None:
-    plans = {name: planned(f"--faults {name}") for name in list(DEFAULT_RUNS)[1:]}
-    assert all(0 < len(SCENARIOS.keys() & played(plan)) < len(SCENARIOS) / 2 for plan in plans.values())
-    assert all(plan.random_share_s == 30 for plan in plans.values())
-    assert {name for plan in plans.values() for name in (*played(plan), *plan.unplayable)} >= set(SCENARIOS)
-    for name, plan in plans.items():
-        assert DEFAULT_RUNS[name].usual_sizes not in [built_in_scenario(each).snapshots for each in played(plan)]
-
-
-@pytest.mark.slow
-def test_the_later_runs_of_a_campaign_continue_each_others_generated_scenarios() -> None:
-    plans = [planned(f"--faults default-{number} --seed {number} --skip-faults shape") for number in (2, 3, 4)]
-    runs = [[Combination.parse(name) for name in played(plan) if name not in SCENARIOS] for plan in plans]
-    assert all(played(plan)[0] == own[0].name and len(own) > 3 for plan, own in zip(plans, runs, strict=True))
+def test_the_later_runs_of_a_campaign_share_the_scenarios_and_continue_the_generated_ones() -> None:
+    later = list(enumerate(DEFAULT_RUNS))[1:]
+    runs = [scenarios(f"--faults {name} --seed {number + 1} --skip-faults shape") for number, name in later]
+    assert sorted(name for names in runs for name in names if name in SCENARIOS) == sorted(
+        scenarios("--skip-faults shape")
+    )
     seen = set()
-    for parts in (parts for each in runs for parts in each):
+    for parts in (Combination.parse(name) for names in runs[:3] for name in names if name not in SCENARIOS):
         assert parts.away != "late"
         assert set(combinations(parts, 2)) - seen
         seen.update(combinations(parts, 2))
+    assert seen
+
+
+@pytest.mark.slow
+def test_further_tests_are_generated_scenarios_and_aged_clusters() -> None:
+    extra = list(islice(listing().extra_tests(), 20))
+    assert len({test.name for test in extra} - listed().keys()) == 20
+    assert {test.scenario is None for test in extra} == {True, False}
 
 
 @pytest.mark.parametrize(("limit_s", "share_s"), [(20, 20), (40, 30)])
-def test_a_later_run_gives_scenarios_only_the_time_that_its_faults_do_not_need(limit_s, share_s) -> None:
+def test_a_later_run_keeps_the_time_for_its_faults(limit_s, share_s) -> None:
     plan = planned(f"--faults default-6 --time-limit {limit_s}")
-    assert plan.random_share_s == share_s
+    assert plan.recipe.span_s == share_s
 
 
-def test_named_scenarios_are_played_once_in_their_order_before_the_faults() -> None:
-    plan = planned("--faults second-term,kill,lost-tail --time-limit 100")
-    assert [(step.kind, step.optional) for step in plan.schedule.steps[:3]] == [
-        ("second-term", False), ("lost-tail", False), ("kill", False),
-    ]  # fmt: skip
-    assert max(step.at_s + step.duration_s for step in plan.schedule.steps[2:]) <= plan.random_share_s == 40
+def test_each_named_scenario_is_a_test_and_the_named_faults_share_one() -> None:
+    tests = listed("--faults second-term,kill,lost-tail,partition --time-limit 100")
+    assert {name: played(plan_run(test.config)) for name, test in tests.items()} == {
+        "second-term": ["second-term"], "lost-tail": ["lost-tail"], "random": [],
+    }  # fmt: skip
+    assert (tests["random"].config.faults, tests["random"].config.time_limit_s) == (("kill", "partition"), 100)
+    assert [test.config.time_limit_s for test in listed("--faults restart,join --time-limit 6").values()] == [3, 3]
 
 
 def test_scenarios_alone_are_repeated_only_until_a_given_time_limit() -> None:
@@ -273,7 +316,7 @@ def test_scenarios_alone_are_repeated_only_until_a_given_time_limit() -> None:
     plan = planned("--faults restart,join --time-limit 6")
     assert played(plan) == ["restart", "join"] * 3
     assert [step.optional for step in plan.schedule.steps] == [False] * 2 + [True] * 4
-    assert plan.random_share_s == 0
+    assert plan.has_only_scenarios
 
 
 @pytest.mark.parametrize(
@@ -311,11 +354,14 @@ def test_a_file_keeps_the_order_of_its_scenarios_and_needs_only_their_names(tmp_
     assert [(step.kind, step.queue) for step in plan.schedule.steps] == [
         ("second-term", QUEUE), ("restart", QUEUE), ("kill", ""),
     ]  # fmt: skip
-    assert plan.random_share_s == 18
-    assert replace(plan, schedule=plan.schedule.only(plan.schedule.steps[:2])).random_share_s == 0
 
 
 def test_a_scenario_takes_no_trigger() -> None:
     text = json.dumps({"steps": [{"when": {"term": 2}, "fault": {"fault": "restart"}}]})
     with pytest.raises(UsageError, match="step 1: restart is a scenario"):
         parse(text, where="s.json")
+
+
+def test_an_unknown_fault_cannot_be_skipped():
+    with pytest.raises(UsageError, match=r"--skip-faults: .*snapshots"):
+        planned("--skip-faults kill,snapshots")

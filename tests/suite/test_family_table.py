@@ -6,8 +6,6 @@ import pytest
 from fake_cluster import FakeSystem, World, cluster_of
 from variants import long_except
 
-from capsize.campaign.family_table import count_families
-from capsize.campaign.matrix import CampaignFile, RunOutcome, matrix
 from capsize.cli.campaign_text import table
 from capsize.cluster.backends.backend import CAPABILITIES
 from capsize.config import DEFAULT, DEFAULT_RUNS, RunConfig
@@ -17,6 +15,8 @@ from capsize.nemesis.faults import FAULTS
 from capsize.run.plan.planner import plan_for_backend, plan_run
 from capsize.run.plan.possible_faults import explain_families
 from capsize.run.runner import Finished
+from capsize.suite.campaign import CampaignFile, matrix
+from capsize.suite.family_table import count_families
 
 BACKEND = cluster_of(World(), FakeSystem(), tuple(CAPABILITIES)).backend
 
@@ -51,8 +51,8 @@ def test_the_table_sums_what_landed_and_says_what_the_rest_needs(tmp_path: Path)
     assert "did not land" in rows["partitions"].needs
     assert "--faults pause-process" in rows["pauses"].needs
     assert "remove_member" in rows["membership changes"].needs
-    outcome = RunOutcome(config, run)
-    page = CampaignFile(tmp_path, 1, ["capsize"], 1).add(outcome).read_text()
-    for text in (page, "\n".join(table([outcome], [], several=False))):
+    families = count_families([run])
+    page = CampaignFile(tmp_path, 1, ["capsize"], 1).add({"folder": "register/1", "exit_code": 2}, families).read_text()
+    for text in (page, "\n".join(table(families, []))):
         assert any("clocks" in line and "linked statically" in line for line in text.splitlines())
     assert count_families([Finished(config, tmp_path, verdict, None)]) == []

@@ -13,10 +13,10 @@ from capsize.campaign.finding.sources import config_of
 from capsize.config import LOAD_KEY, MAX_DEFAULT_LOAD_S, RunConfig
 from capsize.errors import Refused
 from capsize.history import store
-from capsize.nemesis.scenario import SCENARIOS
 from capsize.run import runner
 from capsize.run.phases import load_phase
-from capsize.run.phases.load_time import LATE_S, late_allowance_s
+from capsize.run.phases.load_phase import LATE_S
+from capsize.run.phases.load_phase import _late_allowance_s as late_allowance_s
 from capsize.run.plan.planner import CreatedCluster, plan_run
 
 
@@ -69,7 +69,6 @@ def test_a_run_goes_on_for_its_faults_names_them_and_stores_its_length(
         seed=1,
         system="fake_cluster:FakeSystem",
         faults=("default-2",),
-        skip_faults=",".join(SCENARIOS),
         time_limit_s=1.0,
     )
     listener = Mock()

@@ -1,0 +1,145 @@
+"""The record of a run: `suites/<time>-s<seed>.json` in the store. The terminal, JUnit and the pages all show it."""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import asdict, dataclass
+from enum import StrEnum
+from pathlib import Path
+from typing import Any
+
+from capsize.history import store
+from capsize.history.json_object import JsonObject
+from capsize.history.verdict import Validity
+
+
+class Result(StrEnum):
+    """What became of a test, the most severe first."""
+
+    FAILED = "failed"
+    IGNORED = "ignored"
+    """It failed, but only with anomalies that --ignore names."""
+    UNKNOWN = "unknown"
+    PASSED = "passed"
+    PLAYED = "played"
+    """It ran to its end, but nothing could show that it had reached its state."""
+    MISSED = "missed"
+    """It tried in vain to reach its state."""
+    SKIPPED = "skipped"
+    """It does not apply."""
+    LEFT = "left"
+    """It has had no turn."""
+
+
+@dataclass(frozen=True, slots=True)
+class ResultRow:
+    """One test. All but `seconds` and `tries` describe the try that counts."""
+
+    name: str
+    result: Result
+    reason: str | None = None
+    seconds: float = 0.0
+    tries: int = 0
+    """On how many clusters it was played."""
+    folder: str | None = None
+    """Relative to the store."""
+    operations: int = 0
+    anomaly: str | None = None
+    """The name of its failure, as --ignore takes it. Failures with the same name are grouped."""
+    known_bug: str | None = None
+    rule: str | None = None
+    """The rule of Raft that it tests, in one sentence."""
+    seed: int | None = None
+    repeat: str | None = None
+
+    @classmethod
+    def from_json(cls, row: JsonObject) -> ResultRow:
+        """Return what `asdict` wrote. A result that this release does not know counts as unknown."""
+        return cls(
+            row.text("name"),
+            next((each for each in Result if each == row.text("result")), Result.UNKNOWN),
+            seconds=row.number("seconds") or 0.0,
+            tries=row.whole("tries") or 0,
+            operations=row.whole("operations") or 0,
+            seed=row.whole("seed"),
+            **{key: row.text(key) or None for key in ("reason", "folder", "anomaly", "known_bug", "rule", "repeat")},
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class SuiteRecord:
+    """It is rewritten after each test, so a killed run keeps all that it has finished."""
+
+    name: str
+    system: str
+    workload: str
+    seed: int
+    repeat: str
+    started_at: str
+    owner: str
+    """The process that plays it, as in run.json."""
+    campaign: str | None = None
+    tests: tuple[ResultRow, ...] = ()
+    seconds: float = 0.0
+    exit_code: int | None = None
+    """None until the run has ended."""
+    because: tuple[str, ...] = ()
+    """The reasons against a valid verdict that belong to no single test."""
+    folder: str | None = None
+    """The test that gives the verdict, relative to the store."""
+    checked: str = ""
+    notes: tuple[str, ...] = ()
+    next: str | None = None
+    """The command to run next."""
+
+    @property
+    def counts(self) -> dict[Result, int]:
+        """How many tests have each result that occurs."""
+        counts = Counter(row.result for row in self.tests)
+        return {result: counts[result] for result in Result if counts[result]}
+
+    @property
+    def valid(self) -> Validity:
+        """The verdict. As in verdict.json, --ignore does not change it."""
+        if self.counts.keys() & {Result.FAILED, Result.IGNORED}:
+            return False
+        return True if self.exit_code == 0 else "unknown"
+
+    def failures(self) -> dict[str, list[ResultRow]]:
+        """Return the failed tests by what went wrong."""
+        groups: dict[str, list[ResultRow]] = {}
+        for row in self.tests:
+            if row.anomaly is not None:
+                groups.setdefault(row.anomaly, []).append(row)
+        return groups
+
+    def write(self, root: Path) -> None:
+        """Write the record into the store at `root`. Raises StoreError."""
+        store.make_store(root)
+        with store.store_errors(root / store.SUITES, "make the folder"):
+            (root / store.SUITES).mkdir(exist_ok=True)
+        data: dict[str, Any] = {"version": store.VERSION, "valid": self.valid, **asdict(self)}
+        store.write_json(root / store.SUITES / f"{self.name}.json", data)
+
+    @classmethod
+    def from_json(cls, data: object) -> SuiteRecord:
+        """Return what `write` wrote; damaged parts are left out."""
+        stored = JsonObject.of(data)
+        return cls(
+            name=stored.text("name"),
+            system=stored.text("system"),
+            workload=stored.text("workload"),
+            seed=stored.whole("seed") or 0,
+            repeat=stored.text("repeat"),
+            started_at=stored.text("started_at"),
+            owner=stored.text("owner"),
+            campaign=stored.text("campaign") or None,
+            tests=tuple(map(ResultRow.from_json, stored.children("tests"))),
+            seconds=stored.number("seconds") or 0.0,
+            exit_code=stored.whole("exit_code"),
+            because=tuple(stored.texts("because")),
+            folder=stored.text("folder") or None,
+            checked=stored.text("checked"),
+            notes=tuple(stored.texts("notes")),
+            next=stored.text("next") or None,
+        )

@@ -1,0 +1,93 @@
+"""The record of a run as text: its verdict, a line for each test, and the failures by kind."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from pathlib import Path
+
+from capsize.diagnosis.known_bugs import matches
+from capsize.history import store
+from capsize.history.suite_record import Result, ResultRow, SuiteRecord
+from capsize.history.verdict import Verdict, validity_name
+from capsize.report.text import first_line, logged_notes, note_lines, unchecked, upgrade_text
+from capsize.report.timers_text import timer_notes
+from capsize.text.formatting import count, terminal_line, visible
+from capsize.text.paths import relative
+from capsize.text.wrapping import wrapped
+
+MAX_REASON = 240
+NAME_WIDTH = 28
+"""A longer name pushes the rest of its line to the right."""
+MAX_NOTES = 8
+MAX_LISTED = 100
+"""Of more tests, as with --for, only those that failed or are unknown get a line."""
+
+
+def totals(record: SuiteRecord) -> str:
+    """Return how many tests have each result: "18 tests: 2 failed, 15 passed, 1 missed"."""
+    parts = [f"{number} {result}" for result, number in record.counts.items()]
+    return f"{count(len(record.tests), 'test')}: {', '.join(parts)}"
+
+
+def verdict_word(record: SuiteRecord) -> str:
+    """Return "valid", "invalid", "unknown", "ignored" or "error"."""
+    if record.exit_code not in (None, 0, 1, 2):
+        return "error"
+    return "ignored" if record.valid is False and record.exit_code == 0 else validity_name(record.valid)
+
+
+def headline(record: SuiteRecord) -> str:
+    """Return the first line of a run."""
+    facts = record.workload, f"seed {record.seed}", f"{record.seconds:.0f} s"
+    return first_line(verdict_word(record), totals(record), *facts)
+
+
+def failure_name(row: ResultRow) -> str:
+    """Return what went wrong in a failed test."""
+    return f"{row.anomaly}{'' if row.known_bug is None else f' (the known bug {row.known_bug})'}"
+
+
+def row_lines(row: ResultRow, max_lines: int | None = None) -> list[str]:
+    """Return the line of one test; a long remark continues on further lines."""
+    remark = visible(row.reason or "", MAX_REASON) if row.anomaly is None else failure_name(row)
+    if row.tries > 1:
+        remark = "; ".join(filter(None, [count(row.tries, "try", "tries"), remark]))
+    label = terminal_line(f"  {row.result:<8}{visible(row.name, MAX_REASON):<{NAME_WIDTH}} {row.seconds:5.1f} s  ")
+    return wrapped(label, remark, max_lines, indent=" " * (NAME_WIDTH + 20)) or [label.rstrip()]
+
+
+def suite_lines(record: SuiteRecord, root: Path) -> list[str]:
+    """Return the verdict of a run with its tests. `root` is its store."""
+    lines = [headline(record), *(line for reason in record.because for line in wrapped("  because ", reason))]
+    lines += wrapped("  checked ", record.checked)
+    unplayed: dict[tuple[Result, str], list[str]] = {}
+    for row in record.tests:
+        if row.result in (Result.SKIPPED, Result.LEFT):
+            unplayed.setdefault((row.result, visible(row.reason or "", MAX_REASON)), []).append(row.name)
+        elif len(record.tests) <= MAX_LISTED or row.result in (Result.FAILED, Result.IGNORED, Result.UNKNOWN):
+            lines += row_lines(row)
+    for (result, reason), names in unplayed.items():
+        lines += wrapped(f"  {result:<8}", ": ".join(filter(None, [", ".join(names), reason])))
+    for rows in record.failures().values():
+        lines += wrapped("  failure ", f"{failure_name(rows[0])} in {', '.join(row.name for row in rows)}")
+        lines.append(terminal_line(f"          {relative(root / str(rows[0].folder) / store.REPORT)}"))
+    for row in record.tests:
+        if row.result == Result.UNKNOWN and row.folder is not None:
+            lines.append(terminal_line(f"  unknown {relative(root / row.folder / store.REPORT)}"))
+    return [*lines, *(line for note in record.notes for line in note_lines(note))]
+
+
+def notes_of(verdicts: Sequence[Verdict], timed: Sequence[Verdict]) -> tuple[str, ...]:
+    """Return what the tests of a run have seen beside their results, and the checks that none of them could make.
+
+    `timed` are the verdicts of those that tested deadlines.
+    """
+    gaps = [set(unchecked(verdict)) for verdict in verdicts]
+    notes = [
+        *map(str, matches(anomaly for verdict in verdicts for anomaly in verdict.anomalies)),
+        *(f"upgraded {text}" for verdict in verdicts if (text := upgrade_text(verdict))),
+        *sorted(set[str].intersection(*gaps) if gaps else ()),
+        *(note for verdict in timed for note in timer_notes(verdict)),
+        *(note for verdict in verdicts for note in logged_notes(verdict)),
+    ]
+    return tuple(dict.fromkeys(notes))[:MAX_NOTES]

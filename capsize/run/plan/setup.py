@@ -1,0 +1,62 @@
+"""How a suite wants one test played, beyond what the command line can say."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from enum import Enum, auto
+from typing import Any
+
+
+class LastCheck(Enum):
+    """The slow checks at the end of a test. A default run makes each of them in only a few tests."""
+
+    EVERY_NODE = auto()
+    """After default faults or capsize's own scenarios, each voter leads and answers."""
+    HIDDEN_RETRIES = auto()
+    STATE = auto()
+    """The nodes' answers are compared after changes of leader, restarts and snapshots."""
+    DEADLINES = auto()
+
+
+@dataclass(frozen=True, slots=True)
+class Traits:
+    """What earlier tests with the same options have learned about the server. They save time, and decide no verdict."""
+
+    elections_s: tuple[float, ...] = ()
+    """How long its elections took."""
+    snapshot_effort: int = 0
+    """How much a node must miss to need a snapshot, as an index of `lagging.EFFORTS`."""
+    has_hidden_snapshots: bool = False
+    notes: Mapping[str, Any] = field(default_factory=dict[str, Any])
+    """`Session.notes`."""
+    no_skips: str | None = None
+    """Why it cannot take a skip of time."""
+    has_groups: bool = False
+    """Whether it has several Raft groups."""
+    hooks: frozenset[str] | None = None
+    """The hooks that it has while it runs; None until a test has shown them."""
+
+
+@dataclass(frozen=True, slots=True)
+class Setup:
+    """The default is a test that stands alone: it makes every check, and writes its report."""
+
+    name: str | None = None
+    """Its name among the tests of its run; None if it is the only one."""
+    suite: str | None = None
+    """The name of its run's record."""
+    campaign: str | None = None
+    """The name of its campaign or hunt."""
+    repeat: str | None = None
+    """The command that repeats it, if that of its config does not."""
+    is_chosen: bool = False
+    """Whether capsize chose its scenarios and faults. They then obey the adapter, and a scenario may be missed."""
+    last_checks: frozenset[LastCheck] = frozenset(LastCheck)
+    share: tuple[int, int] = (0, 1)
+    """`Session.share`."""
+    traits: Traits = Traits()
+    limit_s: float | None = None
+    """After this time it ends as after Ctrl-C."""
+    reports_pass: bool = True
+    """Whether it writes its report even if it is valid."""

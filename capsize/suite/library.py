@@ -1,0 +1,86 @@
+"""The test `library`: the system's Raft library alone, in virtual time.
+
+Bugs in votes and log conflicts need rare moments on real nodes, and show within seconds on the simulator.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime
+from itertools import islice
+from pathlib import Path
+
+from capsize.analysis.ignoring import Ignored
+from capsize.campaign.testbeds.library import BATCH_SIZE, simulated_library
+from capsize.campaign.testbeds.simulated import SimulatedCore, close
+from capsize.campaign.trial import Trial
+from capsize.errors import CapsizeError
+from capsize.history import store
+from capsize.history.suite_record import Result
+from capsize.report.stored_run import StoredRun
+from capsize.run.interrupts import EndedEarly
+from capsize.run.runner import Finished
+from capsize.suite.listing import PlannedTest
+from capsize.suite.playing import Played, failure_of
+
+PREFIX = "library-"
+"""Before the names of its anomalies."""
+SCRIPTED_RUNS, RANDOM_RUNS = 32, 48
+
+
+@dataclass(frozen=True, slots=True)
+class PlayLibrary:
+    """The task that simulates the library. It stores only the first invalid run, below `root`."""
+
+    root: Path
+    ignore: tuple[str, ...] = ()
+
+    def execute(self, test: PlannedTest, /) -> Played:
+        """Play the most promising scripts, and then random runs."""
+        began_s = time.monotonic()
+        try:
+            testbed = simulated_library(test.config.system, test.config.options)
+        except EndedEarly:
+            raise
+        except CapsizeError as error:  # the driver may need a compiler that the server does not
+            return Played(Result.SKIPPED, str(error))
+        try:
+            return replace(self._simulate(testbed, test), seconds=time.monotonic() - began_s)
+        finally:
+            close(testbed.core)
+
+    def _simulate(self, testbed: SimulatedCore, test: PlannedTest) -> Played:
+        trials, valid = _trials(testbed, test.config.seed), 0
+        ignored: Played | None = None
+        while batch := list(islice(trials, BATCH_SIZE)):
+            for result in testbed.execute_all(batch):
+                valid += result.valid is True
+                if result.valid is False and (ignored is None or not result.first_of(self._ignore)):
+                    failure = self._keep(testbed, result.trial, test)
+                    if failure.result == Result.FAILED:
+                        return failure
+                    ignored = failure
+        if not valid and ignored is None:
+            return Played(Result.MISSED, f"no simulated run of {testbed.about} proved anything")
+        return ignored or Played(Result.PASSED, f"{testbed.about} was right in {valid} simulated runs")
+
+    @property
+    def _ignore(self) -> list[str]:
+        return [name.removeprefix(PREFIX) for name in self.ignore if name.startswith(PREFIX)]
+
+    def _keep(self, testbed: SimulatedCore, trial: Trial, test: PlannedTest) -> Played:
+        config = test.config
+        folder = store.new_folder(self.root, config.folder_name, config.seed, datetime.now(UTC), test.name)
+        testbed.keep(trial, folder, testbed.repeat(trial))
+        verdict = StoredRun.read(folder).verdict
+        ignored = Ignored.of(verdict, self._ignore)
+        played = failure_of(verdict, replace(ignored, names=tuple(PREFIX + name for name in ignored.names)))
+        finished = Finished(config, folder, verdict, folder / store.REPORT)
+        return replace(played, finished=finished, anomaly=f"{PREFIX}{played.anomaly}", is_stall=False)
+
+
+def _trials(testbed: SimulatedCore, seed: int) -> Iterator[Trial]:
+    yield from islice(testbed.first_trials(), SCRIPTED_RUNS)
+    yield from map(testbed.generate, range(seed, seed + RANDOM_RUNS))

@@ -1,0 +1,165 @@
+"""Plays one test in a worker, and turns its verdict into a result."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Sequence
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from typing import Any
+
+from capsize.analysis import scenario_results
+from capsize.analysis.ignoring import DID_NOT_RECOVER, Ignored, finding_name
+from capsize.analysis.scenario_checklist import PROBLEM
+from capsize.analysis.scenario_results import Outcome, ScenarioResult, Unplayed, describe_lack, results_of
+from capsize.campaign.finding.recorded_schedule import read_timeline
+from capsize.checker.liveness.stall import STALLS
+from capsize.diagnosis.root_cause import find_root_cause, first_sentence
+from capsize.diagnosis.root_cause.consequences import DISKS
+from capsize.diagnosis.suspect_scenarios import shown_ns
+from capsize.errors import Refused
+from capsize.history import store
+from capsize.history.health_figures import HealthFigures
+from capsize.history.json_object import JsonObject
+from capsize.history.suite_record import Result
+from capsize.history.verdict import Anomaly, Axis, Verdict
+from capsize.run.output.progress_listener import ProgressListener, RunProgress
+from capsize.run.plan.planner import ClusterFactory, create_cluster
+from capsize.run.runner import Finished, run
+from capsize.suite.listing import PlannedTest
+from capsize.text.formatting import count
+from capsize.text.progress_lines import SharedLine, WarningLine
+
+EXCUSED_BY_IGNORE = frozenset({"health", scenario_results.FIGURE})
+"""The checkers whose doubts about coverage follow from any bug that ends a scenario."""
+REASON_AXES = (Axis.SAFETY, Axis.LIVENESS, Axis.HARNESS, Axis.COVERAGE)
+
+
+@dataclass(frozen=True, slots=True)
+class Played:
+    """One try of a test. `exit_code` is 0 unless it stands against a valid run."""
+
+    result: Result
+    reason: str | None = None
+    exit_code: int = 0
+    finished: Finished | None = None
+    seconds: float = 0.0
+    scenario: ScenarioResult | None = None
+    anomaly: str | None = None
+    known_bug: str | None = None
+    ignored: Ignored | None = None
+    is_stall: bool = False
+    """Whether it has only such anomalies as a busy machine can cause."""
+    is_before_faults: bool = False
+    """Whether its wrong answers came before its first fault."""
+    lines: tuple[str, ...] = ()
+    """Its warnings, and the other lines of progress that matter for the whole run."""
+
+
+@dataclass(slots=True)
+class _Lines:
+    """Keeps the lines of one test among several: the progress of all would be mixed up."""
+
+    listener: ProgressListener | None
+    kept: list[str] = field(default_factory=list[str])
+
+    def log(self, text: str) -> None:
+        if isinstance(text, WarningLine | SharedLine):
+            self.kept.append(text)
+
+    def show(self, progress: RunProgress) -> None:
+        if self.listener is not None:
+            self.listener.show(progress)
+
+
+@dataclass(frozen=True, slots=True)
+class PlayTest:
+    """The task that plays a test, and stores it below `root`. With `is_verbose`, the listener also gets its lines."""
+
+    root: Path
+    argv: tuple[str, ...] = ()
+    ignore: tuple[str, ...] = ()
+    open_backend: ClusterFactory = create_cluster
+    listener: ProgressListener | None = None
+    is_verbose: bool = False
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        """The listener stays in its own process."""
+        return PlayTest, (self.root, self.argv, self.ignore, self.open_backend)
+
+    def execute(self, test: PlannedTest, /) -> Played:
+        """Play the test. Raises CapsizeError if it cannot start."""
+        began_s, lines = time.monotonic(), _Lines(self.listener)
+        listener = self.listener if self.is_verbose else lines
+        try:
+            finished = run(
+                test.config, self.root, test.setup, argv=self.argv, listener=listener, open_backend=self.open_backend
+            )
+        except Refused as reason:
+            if test.scenario is None or not test.setup.is_chosen:
+                raise
+            return Played(Result.SKIPPED, str(reason), seconds=time.monotonic() - began_s)
+        played = _result_of(test, finished, self.ignore)
+        return replace(played, finished=finished, seconds=time.monotonic() - began_s, lines=tuple(lines.kept))
+
+
+def _result_of(test: PlannedTest, finished: Finished, ignore: Sequence[str]) -> Played:
+    verdict, scenarios = finished.verdict, results_of(finished.verdict)
+    scenario = next(iter(scenarios), None) if test.scenario is not None else None
+    if verdict.valid is False:
+        excused = EXCUSED_BY_IGNORE if scenarios and test.setup.is_chosen else ()
+        played = failure_of(verdict, Ignored.of(verdict, ignore, excused=excused))
+        return replace(played, scenario=scenario, is_before_faults=_is_before_faults(verdict, finished.folder))
+    if finished.interrupted:
+        return Played(Result.LEFT, f"it was interrupted by {finished.interrupted}")
+    if scenarios and all(each.outcome == Outcome.MISSED for each in scenarios) and _doubts_only_load(verdict):
+        result = Result.SKIPPED if all(each.unplayed == Unplayed.IMPOSSIBLE for each in scenarios) else Result.MISSED
+        return Played(result, scenarios[0].reason, 0 if test.setup.is_chosen else verdict.exit_code, scenario=scenario)
+    if verdict.valid == "unknown":
+        reason = next((reason for axis in REASON_AXES for reason, _ in verdict.reasons(axis)), None)
+        return Played(Result.UNKNOWN, reason, verdict.exit_code, scenario=scenario)
+    if scenario is None:
+        return Played(Result.PASSED, ", ".join(str(each.name) for each in scenarios if each.is_reached) or None)
+    if scenario.outcome == Outcome.WITHOUT_EVIDENCE:
+        return Played(Result.PLAYED, describe_lack(scenario.lacks), scenario=scenario)
+    points = f"crashed at {len(scenario.crashed_at)} of {count(len(scenario.crash_points), 'crash point')}"
+    return Played(Result.PASSED, points if scenario.crash_points else None, scenario=scenario)
+
+
+def failure_of(verdict: Verdict, ignored: Ignored) -> Played:
+    """Return the result of an invalid verdict. It is named after the first anomaly that is not ignored."""
+    root_cause = find_root_cause(verdict)
+    lead = next((each for each in root_cause.order if each.name in ignored.left), next(iter(root_cause.order), None))
+    return Played(
+        Result.FAILED if ignored.exit_code == 1 else Result.IGNORED,
+        root_cause.sentence or None if lead is None else first_sentence(lead),
+        ignored.exit_code,
+        anomaly=DID_NOT_RECOVER if lead is None else finding_name(lead),
+        known_bug=None if lead is None or lead.known_bug is None else lead.known_bug.name,
+        ignored=ignored,
+        is_stall=all(anomaly.name in STALLS for anomaly in verdict.anomalies),
+    )
+
+
+def _doubts_only_load(verdict: Verdict) -> bool:
+    """Return whether nothing is in doubt but how much a test has sent and injected, as after a missed scenario."""
+    reads = JsonObject.of(verdict.figures.get("health")).child("final_reads")
+    is_read = (reads.whole("answered") or 0) + (reads.whole("refused") or 0) >= (reads.whole("asked") or 0)
+    is_sound = all(finding.valid is True for axis, finding in verdict.axes.items() if axis != Axis.COVERAGE)
+    has_problem = PROBLEM in verdict.figures.get(scenario_results.FIGURE, {})
+    only_health = all(checker == "health" for _, checker in verdict.reasons(Axis.COVERAGE))
+    return (
+        is_read and is_sound and only_health and not has_problem and bool(HealthFigures.of(verdict.figures).successes)
+    )
+
+
+def _is_before_faults(verdict: Verdict, folder: Path) -> bool:
+    """A missing sync does no harm by itself, and may show from the first write on. So it does not count."""
+    faults = read_timeline(folder / store.HISTORY).faults.values()
+    first_ns = min((each.start_ns for each in faults if each.step is None and "intend" in each.last), default=None)
+
+    def is_early(anomaly: Anomaly) -> bool:
+        at_ns = shown_ns(anomaly)
+        return first_ns is None or (at_ns is not None and at_ns < first_ns)
+
+    return any(is_early(anomaly) for anomaly in verdict.anomalies if anomaly.name not in DISKS)

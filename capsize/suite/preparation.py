@@ -1,0 +1,49 @@
+"""What comes before the first test of a run: refusals, the choice of the backend, and the build."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from capsize.cluster.backends.backend import Backend
+from capsize.cluster.backends.choose import backend_for_run, try_node_image
+from capsize.config import RunConfig
+from capsize.run.plan.planner import RunPlan, check_backend, plan_run, prepare_systems
+from capsize.run.plan.upgrade import require_upgrade_fault
+from capsize.suite.listing import Listing
+from capsize.text.progress_lines import backend_line
+
+
+class Preparation:
+    """Prepares the runs of one command. Each system is built once, here, so that no two workers build it."""
+
+    def __init__(self, log: Callable[[str], object]) -> None:
+        self._log = log
+        self._backends: dict[tuple[str, str], tuple[Backend, str]] = {}
+        self._built: set[str] = set()
+
+    def check(self, config: RunConfig) -> list[RunPlan]:
+        """Return the plan of each named test, or of the default faults. Raises UsageError or Refused."""
+        require_upgrade_fault(config)
+        configs = [config] if config.has_default_faults else [test.config for test in Listing(config).tests()]
+        plans = list(map(plan_run, configs))
+        for plan in plans:
+            check_backend(plan, self._backend(plan)[0])
+        return plans
+
+    def listing(self, config: RunConfig) -> Listing:
+        """Return what lists the tests of a run. Raises as `check`, and AdapterError if the system cannot be built."""
+        plan, *_ = self.check(config)
+        backend, why = self._backend(plan)
+        self._log(backend_line(why))
+        if config.system not in self._built:
+            prepare_systems(plan, backend)
+            self._built.add(config.system)
+        return Listing(config, backend)
+
+    def _backend(self, plan: RunPlan) -> tuple[Backend, str]:
+        """Return a backend that has no hosts and only says what is possible, and why it was chosen."""
+        config = plan.config
+        if (key := (config.backend, config.disk)) not in self._backends:
+            try_node_image(config.backend, backend_for_run(config, "run")[0])
+            self._backends[key] = backend_for_run(config, "run")
+        return self._backends[key]

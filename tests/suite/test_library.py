@@ -1,0 +1,30 @@
+"""The test `library`."""
+
+import json
+
+import pytest
+
+from capsize.cli import invoke
+from capsize.config import RunConfig
+from capsize.run.plan.setup import Setup
+from capsize.suite.library import PlayLibrary
+from capsize.suite.listing import PlannedTest
+
+
+def simulate(root, ignore=(), **options):
+    config = RunConfig(system="fake_cluster:FakeWithLibrary", seed=5, options=options)
+    return PlayLibrary(root, ignore).execute(PlannedTest("library", config, Setup()))
+
+
+@pytest.mark.slow
+def test_a_bug_of_the_library_is_a_stored_run_whose_command_repeats_it(tmp_path):
+    played = simulate(tmp_path)
+    assert (played.result, played.exit_code) == ("failed", 1)
+    assert played.anomaly.startswith("library-")
+    assert played.finished.report.is_file()
+    assert invoke(json.loads((played.finished.folder / "run.json").read_text())["repeat"].split()[1:]) == 1
+
+
+def test_a_library_that_cannot_be_built_is_skipped(tmp_path):
+    played = simulate(tmp_path, broken="yes")
+    assert (played.result, played.reason, played.exit_code) == ("skipped", "this machine has no compiler", 0)

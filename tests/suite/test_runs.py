@@ -1,0 +1,189 @@
+"""Whole runs and campaigns through the command line, with scripted tests in place of clusters."""
+
+import json
+import shlex
+import signal
+from xml.etree import ElementTree
+
+import pytest
+from scripted_tests import ScriptedTests
+
+from capsize.cli import invoke
+from capsize.errors import NotReady, StoreError
+from capsize.nemesis.scenario import SCENARIOS
+
+THREE = "--faults restart,lost-tail,second-term"
+
+
+@pytest.fixture
+def capsize(tmp_path, monkeypatch, capfd):
+    """Return a function that runs a command, and returns its exit code and the lines of its stdout."""
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.delenv("GITHUB_STEP_SUMMARY", raising=False)
+
+    def call(words):
+        argv = [*shlex.split(words), "--backend", "local", "--disk", "plain", "--workers", "1"]
+        monkeypatch.setattr("sys.argv", ["capsize", *argv])
+        code, (out, err) = invoke(argv), capfd.readouterr()
+        assert "Traceback" not in err, err
+        return code, out.splitlines()
+
+    return call
+
+
+def results(lines):
+    return {test["name"]: test["result"] for test in json.loads(lines[0])["tests"]}
+
+
+def junit(path="junit.xml"):
+    kinds = ("failure", "error", "skipped")
+    cases = list(ElementTree.parse(path).iter("testcase"))
+    assert len({case.get("name") for case in cases}) == len(cases)
+    return {case.get("name"): next((part.tag for part in case if part.tag in kinds), "passed") for case in cases}
+
+
+def test_a_default_run_plays_every_test_that_applies_and_counts_them_in_its_first_line(capsize, monkeypatch):
+    tests = ScriptedTests(monkeypatch, {"new-leader": ["missed"]})
+    code, lines = capsize("run --seed 1")
+    assert code == 0
+    skipped = {name for name, kind in SCENARIOS.items() if kind.needs & {"disks", "power", "fuse"}}
+    assert {name.partition("#")[0] for name in tests.tries} == {*SCENARIOS, "random", "aged"} - skipped
+    assert lines[0].startswith("VALID ")
+    assert f"{len(tests.tries) - 1} passed, 1 missed, {len(skipped)} skipped" in lines[0]
+    assert lines[-1] == "  next    capsize run --for 10m --system raft --backend local --disk plain"
+
+
+def test_a_failure_hides_no_other_and_equal_ones_share_a_screen(capsize, monkeypatch, tmp_path):
+    ScriptedTests(monkeypatch, {"restart": ["lost-write"], "second-term": ["lost-write"]})
+    code, lines = capsize(f"run {THREE} --junit junit.xml")
+    assert code == 1
+    assert [line.split()[1] for line in lines if line.startswith("INVALID")] == ["it", "3"]
+    assert "  failure lost-write in restart, second-term" in lines
+    assert any(line.startswith("  rule  ") for line in lines)
+    assert junit() == {"run": "failure", "restart": "failure", "lost-tail": "passed", "second-term": "failure"}
+    assert "repeat: capsize run " in (tmp_path / "junit.xml").read_text()
+    assert (tmp_path / lines[-1].split()[-1]) == (tmp_path / "store/latest").resolve()
+    assert lines[-1].endswith("-restart")
+
+
+def test_a_run_whose_tests_are_mostly_missed_is_unknown(capsize, monkeypatch):
+    ScriptedTests(monkeypatch, {"restart": ["passed"]}, usual="missed")
+    code, lines = capsize("run -k restart -k lost-tail -k second-term --json")
+    answer = json.loads(lines[0])
+    assert (code, answer["valid"]) == (2, "unknown")
+    assert answer["axes"]["coverage"]["because"] == ["2 of the 3 tests that apply were missed"]
+
+
+def test_a_hidden_state_is_tried_again_with_fewer_snapshots_and_another_seed(capsize, monkeypatch):
+    tests = ScriptedTests(monkeypatch, {"new-leader": ["hidden", "passed"]})
+    assert results(capsize("run -k new-leader --json")[1]) == {"new-leader": "passed"}
+    first, second = (each["config"] for each in tests.tries["new-leader"])
+    assert (first.options["snapshot_every"], second.options["snapshot_every"]) == ("20", "10000")
+    assert first.seed != second.seed
+
+
+@pytest.mark.parametrize(("ending", "played"), [("garbage-read", 3), ("lost-write", 6)])
+def test_a_bug_that_fails_every_test_ends_the_run(capsize, monkeypatch, ending, played):
+    tests = ScriptedTests(monkeypatch, usual=ending)
+    code, lines = capsize("run --json")
+    assert (code, len(tests.tries)) == (1, played)
+    assert "left" in results(lines).values()
+
+
+def test_the_users_limit_excuses_what_it_cuts_off_and_next_plays_the_rest(capsize, monkeypatch):
+    tests = ScriptedTests(monkeypatch)
+    monkeypatch.setattr("capsize.suite.suite.Suite.seconds", property(lambda suite: 4.0 * len(tests.tries)))
+    code, lines = capsize("run --time-limit 10 --seed 1")
+    assert (code, list(tests.tries)) == (0, ["no-fault", "random", "restart"])
+    assert " left" in lines[0]
+    assert "--time-limit" not in lines[-1]
+
+
+def test_a_longer_run_goes_on_with_generated_tests(capsize, monkeypatch):
+    tests = ScriptedTests(monkeypatch)
+    monkeypatch.setattr("capsize.suite.suite.Suite.seconds", property(lambda suite: float(len(tests.tries))))
+    assert capsize("run -k restart --for 5s")[0] == 0
+    assert [name.count("/") for name in tests.tries] == [0, 5, 5, 5, 5]
+
+
+def test_ctrl_c_keeps_the_finished_tests_and_is_not_valid(capsize, monkeypatch, tmp_path):
+    tests = ScriptedTests(monkeypatch)
+    tests.before = lambda name: name == "lost-tail" and signal.raise_signal(signal.SIGINT)
+    code, _ = capsize(f"run {THREE} --junit junit.xml")
+    assert (code, junit()["run"], junit()["restart"]) == (2, "error", "passed")
+    (record,) = (tmp_path / "store/suites").glob("*.json")
+    assert [test["result"] for test in json.loads(record.read_text())["tests"]] == ["passed", "passed", "left"]
+
+
+def test_the_junit_file_is_red_while_the_run_goes_on_and_if_it_cannot_start(capsize, monkeypatch):
+    tests, seen = ScriptedTests(monkeypatch), []
+    assert capsize("run --faults restart --junit junit.xml")[0] == 0
+    tests.before, tests.usual = lambda name: seen.append(junit()), NotReady("n1 exited")
+    assert capsize(f"run {THREE} --junit junit.xml")[0] == 255
+    assert (seen, junit()) == ([{"finish": "error"}], {"run": "error"})
+
+
+@pytest.mark.parametrize(("first", "code"), [("lost-write", 1), ("passed", 2)])
+def test_a_later_test_that_cannot_run_loses_no_result(capsize, monkeypatch, first, code):
+    ScriptedTests(monkeypatch, {"restart": [first], "lost-tail": [StoreError("the disk is full")]})
+    assert capsize(f"run {THREE} --junit junit.xml")[0] == code
+    assert (junit()["lost-tail"], junit()["second-term"]) == ("error", "passed")
+
+
+def test_ignore_passes_a_known_bug_and_still_sees_a_new_one(capsize, monkeypatch):
+    tests = ScriptedTests(monkeypatch, {"restart": ["stale-read"]})
+    code, lines = capsize(f"run {THREE} --ignore old-reads --junit junit.xml --summary summary.md")
+    assert (code, junit()["run"]) == (0, "skipped")
+    assert any(line.startswith("IGNORED  3 tests") for line in lines)
+    assert "it reads old values" in " ".join(lines)
+    assert lines[-1].endswith("--ignore old-reads")
+    assert all(each["config"].ignores_anomalies for tries in tests.tries.values() for each in tries)
+    tests.script["lost-tail"] = ["stale-read lost-write"]
+    code, lines = capsize(f"run {THREE} --ignore old-reads")
+    assert (code, lines[-1].split()[-2:]) == (1, ["--anomaly", "lost-write"])
+
+
+def test_last_failed_plays_only_those_tests_with_their_seeds(capsize, monkeypatch):
+    tests = ScriptedTests(monkeypatch, {"lost-tail": ["lost-write"], "new-leader": ["lost-write"]})
+    capsize("run")
+    assert results(capsize("run --last-failed --json")[1]) == {"new-leader": "failed", "lost-tail": "failed"}
+    first, second = (each["config"] for each in tests.tries["lost-tail"])
+    assert first.seed == second.seed
+
+
+def test_the_shards_together_have_each_test_once(capsize, monkeypatch):
+    ScriptedTests(monkeypatch)
+    shards = [name for shard in ("1/3", "2/3", "3/3") for name in results(capsize(f"run --shard {shard} --json")[1])]
+    assert sorted(shards) == sorted(results(capsize("run --json")[1]))
+
+
+@pytest.mark.parametrize("words", ["-k restrat", "--shard 5/4", "--shard x", "--last-failed", "--for 1m -t 5"])
+def test_a_wrong_selection_is_refused_before_any_test(capsize, monkeypatch, words):
+    tests = ScriptedTests(monkeypatch)
+    assert (capsize(f"run {words}"), tests.tries) == ((254, []), {})
+
+
+def test_one_valid_test_after_a_failure_with_the_same_seed_points_to_that_schedule(capsize, monkeypatch):
+    ScriptedTests(monkeypatch, {"kill": ["lost-write", "passed"]})
+    capsize("run --faults kill --seed 7")
+    lines = capsize("run --faults kill --seed 7")[1]
+    assert "INVALID before" in " ".join(lines)
+    assert "--schedule" in lines[-1]
+    assert "--schedule" not in capsize("run --faults partition --seed 7")[1][-1]
+
+
+def test_a_campaign_has_one_verdict_and_goes_on_after_a_run_that_cannot_start(capsize, monkeypatch):
+    ScriptedTests(monkeypatch, {"kill": [NotReady("n1 exited"), "lost-write"]})
+    code, lines = capsize("campaign --faults kill --faults partition --runs 2 --junit junit.xml")
+    assert code == 1
+    assert any(line.startswith("INVALID  campaign · 3 of 4 runs") for line in lines)
+    assert list(junit().values()) == ["error", "passed", "failure", "passed"]
+    assert lines[-1].startswith("  next    capsize shrink ")
+
+
+def test_a_stored_campaign_names_its_seed_and_a_valid_one_points_to_a_hunt(capsize, monkeypatch, tmp_path):
+    ScriptedTests(monkeypatch)
+    code, lines = capsize("campaign --faults kill --runs 2 --opt raft.fsync=off")
+    assert (code, lines[-1]) == (0, "  next    capsize hunt --system raft --opt fsync=off --backend local --disk plain")
+    (file,) = (tmp_path / "store/campaigns").glob("*.json")
+    assert json.loads(file.read_text())["argv"][-2] == "--seed"
