@@ -68,7 +68,7 @@ PARTS: Mapping[str, Mapping[str, PartValue]] = {
         "plain": PartValue("returned"),
         "crash": PartValue("crashed as it returned", ("kill", "crash-point")),
         "failed-write": PartValue("returned with one failed write", ("kill", "fail-operation")),
-        "failed-sync": PartValue("returned with one failed sync", ("kill", "fail-operation")),
+        "failed-sync": PartValue("returned with one failed sync", ("kill", "power-loss", "fail-operation")),
         "failed-rename": PartValue("returned with one failed rename", ("kill", "fail-operation")),
     },
     "then": {

@@ -101,7 +101,7 @@ NEEDS: Mapping[str, tuple[str, ...]] = {
     "pause-disk": ("disks",),
     "full-disk": ("disks",),
     "slow-disk:fsync": ("fuse",),
-    "fail-operation": ("processes", "power", "fuse"),
+    "fail-operation": ("processes", "fuse"),
     "remove-member": ("processes",),
     "wipe-rejoin": ("processes",),
 }
@@ -356,6 +356,7 @@ SCENARIOS: Mapping[str, type[Scenario]] = dict(
             "Let one fsync fail and lose its pages, and then depend on that node",
             "partition",
             "kill",
+            "power-loss",
             "fail-operation",
             snapshots=False,
             takes_quorum=True,

@@ -250,17 +250,19 @@ class FailOperation(DiskFault):
     """
 
     operation: str = "write **"
-    """The next operation that matches fails. It is named like a crash point, without "before"."""
+    """The next operation that matches fails. It is named like a crash point, without "before".
+
+    "after rename …" takes effect and still fails, which POSIX allows for EIO."""
     within_s: float = EFFECT_WAIT_S
     """How long the probe waits for that operation."""
 
     word = "fail-operation"
     state = "failing"
-    needs = frozenset({"processes", "power", "fuse"})
+    needs = frozenset({"processes", "fuse"})
     hits = ("leader", "one")
 
     def __post_init__(self) -> None:
-        verb, _, file = self.operation.partition(" ")
+        verb, _, file = self.operation.replace("after rename ", "rename ", 1).partition(" ")
         if verb not in VERBS or not file:
             expected = f"expected one of {', '.join(VERBS)} and a file, such as 'rename *.tmp'"
             raise UsageError(f"operation of the fault fail-operation is {self.operation!r}; {expected}")

@@ -339,12 +339,13 @@ class Session(ClusterControl):
         self.require(has_landed or was_awaited, f"{target.name} did not come {point}")
 
     def each_point(self, operations: Sequence[str], *, before: bool = False) -> Iterator[str]:
-        """Yield the best crash points among these file operations; with `before`, the point before each of them.
+        """Yield the best crash points among these file operations; with `before`, those at which one can fail.
 
         It yields only those of this test's `share`, which may be none. The checklist shows at how many of them a fault
         of `arm` has landed.
         """
         points = [f"before {each}" for each in operations] if before else crash_points.points_between(operations)
+        points += [f"after {each}" for each in operations if before and each.startswith("rename ")]
         self._known_points, end_s = points, self.waiter.now_s() + crash_points.POINTS_S
         most = crash_points.MAX_POINTS_IN_SCHEDULE if self.run.config.schedule else crash_points.MAX_POINTS
         index, count = self.share

@@ -5,6 +5,8 @@ import json
 import mmap
 import os
 import random
+import subprocess
+import sys
 import tarfile
 import time
 from types import SimpleNamespace
@@ -164,6 +166,33 @@ def test_a_node_restarts_without_the_data_of_a_failed_fsync_and_with_all_other(n
     FAULTS["kill"]().inject(1, N1, node.active)
     assert not FAULTS[first_heal]().heal(1, N1, node.active)
     assert (node.read("state"), node.read("log")) == (b"unsynced", b"")
+
+
+def fails_once(node, operation, program):
+    """Run a program as the server while `operation` fails, and heal the fault."""
+    fault = FAULTS["fail-operation"](operation=operation)
+    fault.inject(1, N1, node.active)
+    subprocess.run([sys.executable, "-c", program], cwd=node.data, start_new_session=True, check=True)
+    assert fault.probe(N1, node.active).holds
+    assert not fault.heal(1, N1, node.active)
+
+
+def test_a_failed_sync_operation_loses_its_pages_although_the_next_sync_succeeds(node):
+    node.write("state", b"unsynced", sync=False)
+    program = """import os
+file = os.open("log", os.O_RDWR | os.O_CREAT); os.write(file, b"record")
+try: os.fsync(file)
+except OSError: os.fsync(file)"""
+    fails_once(node, "sync log", program)
+    assert node.read("state") == b"unsynced"
+    assert b"record" not in node.read("log")
+
+
+@pytest.mark.parametrize(("operation", "name"), [("rename old", "old"), ("after rename old", "new")])
+def test_a_failed_rename_may_take_effect(node, operation, name):
+    node.write("old", RECORD)
+    fails_once(node, operation, "import os\ntry: os.rename('old', 'new')\nexcept OSError: pass\nelse: exit(1)")
+    assert node.read(name) == RECORD
 
 
 @pytest.mark.parametrize("name", ["fail-fsync", "dead-disk"])

@@ -138,7 +138,7 @@ def _absence(stage: Stage) -> str:
 def _record_fault(stage: Stage, before_return: NodeWatch, point: str) -> None:
     """Record the fault before the node is restarted, which it may not survive."""
     session, parts = stage.session, stage.parts
-    event = f"crashed {point}" if parts.back == "crash" else f"had one failed {point.removeprefix('before ')}"
+    event = f"crashed {point}" if parts.back == "crash" else f"had one failed {point.partition(' ')[2]}"
     if parts.meanwhile == "snapshot" and session.received_snapshot(before_return):
         event += ", while it received a snapshot"
     session.reached(stage.node, event)
