@@ -72,13 +72,13 @@ def play(store, name, seed, **options):
     return run(config, store)
 
 
-@pytest.mark.parametrize(("entry", "style"), mutant_rows())
+@pytest.mark.parametrize(("entry", "style"), list(mutant_rows()))
 def test_a_test_fails_on_its_mutant(entry, style, tmp_path):
     runs = (play(tmp_path, entry.test, seed, style=style, mutant=entry.mutant, trace="off") for seed in SEEDS)
     assert any(finished.verdict.valid is False for finished in runs)
 
 
-@pytest.mark.parametrize(("name", "style"), sound_rows())
+@pytest.mark.parametrize(("name", "style"), list(sound_rows()))
 def test_a_test_passes_on_the_sound_raft_and_the_traces_confirm_its_state(name, style, tmp_path):
     for seed in SEEDS:
         finished = play(tmp_path, name, seed, style=style)
@@ -140,7 +140,8 @@ def voted_in_that_term(events, stated):
 
 def roles_in_its_term(events, stated):
     term = stated["saw"][stated["node"]]["term"]
-    return {event["st"]["role"] for event in events if event["st"]["term"] == term}
+    roles = ("become_candidate", "become_leader")
+    return {event["st"]["role"] for event in events if event["ev"] in roles and event["st"]["term"] == term}
 
 
 def was_asked_by_two(events, stated):

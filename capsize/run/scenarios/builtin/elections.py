@@ -6,7 +6,9 @@ Most only arrange the election, and wait for its winner. If there is none, the l
 from __future__ import annotations
 
 import contextlib
+import itertools
 from collections.abc import Generator
+from functools import partial
 
 from capsize.cluster.node import Node
 from capsize.errors import Refused
@@ -192,40 +194,35 @@ def higher_term(session: Session) -> None:
     objects.examine()
 
 
-def _shared_term(session: Session, nodes: list[Node], after: int | None) -> bool:
-    """Return whether all these nodes are candidates in one term, which is later than `after`."""
-    statuses = [session.status(each) for each in nodes]
-    terms = {status.term for status in statuses}
-    is_later = after is None or all((term or 0) > after for term in terms)
-    return len(terms) == 1 and is_later and all(status.role == "candidate" for status in statuses)
-
-
 def split_vote(session: Session) -> None:
     """The leader dies while messages are slow, so that two nodes stand in one term and neither wins."""
     objects, election_s = session.objects(3).fill(), session.election_s()
     for _ in range(ROUNDS):
         old = session.subject_leader()
         away, old_term = _minority_with(session, old), _term(session, old)
-        rest = session.others(away)
-
-        def has_ended(rest: list[Node] = rest, old_term: int | None = old_term) -> list[Node]:
-            statuses = {each: session.status(each) for each in rest}
-            standing = [each for each, status in statuses.items() if status.role == "candidate"][:2]
-            if len(standing) == 2 and _shared_term(session, standing, old_term):
-                return standing
-            return [each for each, status in statuses.items() if status.role == "leader"][:1]
-
+        rest = session.others(away)  # a bare majority, so each candidate needs the vote of the other
         with contextlib.ExitStack() as down:
             with session.delay(rest, 1000 * election_s * session.rng.uniform(0.4, 0.6)):
                 down.enter_context(session.nemesis("kill", on=away))
-                rivals = session.until(has_ended) or []
-            if len(rivals) == 2:  # the majority is bare, so each needs the vote of the other
-                term = _term(session, rivals[0])
+                rivals, term = session.until(partial(_outcome, session, rest, old_term)) or ([], None)
+            if rivals:
                 event = f"stood against {rivals[1].name}{f' in term {term}' if term else ''}, so the vote was split"
                 session.reached(rivals[0], event, saw={each.name: {"term": term} for each in rivals})
                 objects.examine(session.leader(without=away))
                 return
     session.require(False, f"no vote was split in {ROUNDS} elections")
+
+
+def _outcome(session: Session, nodes: list[Node], after: int | None) -> tuple[list[Node], int | None] | None:
+    """Return two or more candidates of one term later than `after`, and that term; no node if one has won instead."""
+    statuses = {each: session.status(each) for each in nodes}
+    standing = [each for each, status in statuses.items() if status.role == "candidate"]
+    terms = {statuses[each].term for each in standing}
+    if len(standing) > 1 and after is None:
+        return standing, None
+    if len(standing) > 1 and len(terms) == 1 and (term := terms.pop() or 0) > (after or 0):
+        return standing, term
+    return ([], None) if any(status.role == "leader" for status in statuses.values()) else None
 
 
 def rival_candidates(session: Session) -> None:
@@ -248,13 +245,13 @@ def rival_candidates(session: Session) -> None:
                     session.restart(session.others(voter), wait=True)
                 apart.enter_context(session.delay(voter, 100 * election_s))  # both ask before either has won
                 session.sleep(2 * election_s)
-            term = session.until(lambda sides=sides: _contested_term(session, sides), 2 * election_s)
-            if term is None or (term is not True and old_term is not None and term <= old_term):
+            contest = session.until(partial(_contest, session, sides, old_term), 2 * election_s)
+            if not contest:
                 continue
-            leaders = [each for each in session.others(voter) if session.status(each).role == "leader"]
-            event = f"was asked by two candidates{'' if term is True else f' of term {term}'}"
-            session.reached(voter, event, saw={voter.name: {"term": None if term is True else term}})
-            writes = [session.beside(lambda each=each: objects.add(each)) for each in leaders]
+            leaders, term = contest
+            event = f"was asked by two candidates{f' of term {term}' if term else ''}"
+            session.reached(voter, event, saw={voter.name: {"term": term}})
+            writes = [session.beside(partial(objects.add, each)) for each in leaders]
             session.until(lambda writes=writes: all(each.done() for each in writes), election_s)
         session.caught_up()
         objects.examine()
@@ -262,13 +259,16 @@ def rival_candidates(session: Session) -> None:
     session.require(False, f"no two nodes stood in the same term in {ROUNDS} elections")
 
 
-def _contested_term(session: Session, sides: tuple[list[Node], list[Node]]) -> int | None:
-    """Return the term that a node leads while one of the other side stands in it, or leads it; True without terms."""
-    left, right = ([session.status(each) for each in side] for side in sides)
-    for one in left:
-        for other in right:
-            if one.term == other.term and {one.role, other.role} in ({"leader"}, {"leader", "candidate"}):
-                return one.term or True
+def _contest(
+    session: Session, sides: tuple[list[Node], list[Node]], after: int | None
+) -> tuple[list[Node], int | None] | None:
+    """Return the leaders of a term later than `after` in which a node of each side has stood, and that term."""
+    statuses = {each: session.status(each) for each in (*sides[0], *sides[1])}
+    for pair in itertools.product(*sides):
+        one, other = (statuses[each] for each in pair)
+        is_new = after is None or (one.term == other.term and (one.term or 0) > after)
+        if is_new and {one.role, other.role} in ({"leader"}, {"leader", "candidate"}):
+            return [each for each in pair if statuses[each].role == "leader"], None if after is None else one.term
     return None
 
 
