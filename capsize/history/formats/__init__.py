@@ -155,7 +155,7 @@ def recognise(path: Path, chosen: Chosen | None = None, *, known_names: bool = F
         if _DBCOP.match(head):
             return "dbcop"
         events = all(name.search(head) for name in _OF_EVENTS) or known_names or b'"capsize"' in first
-        events = events or (_BARE_TRANSACTION.search(head) and not _EVENT.search(head))
+        events = events or (_BARE_TRANSACTION.search(head) is not None and not _EVENT.search(head))
         return "json" if events and (_EVENT.search(head) or not _STARTS.search(head)) else "operations"
     if head.startswith(b"JEPSEN") or path.suffix == ".fressian":
         problem = "Jepsen's binary format, which capsize cannot read; expected history.edn or history.txt"

@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import contextlib
 import logging
+import re
 import threading
 import time
 from collections.abc import Mapping
@@ -51,6 +52,8 @@ MAX_SEEN = 2
 INDEXES_EVERY_NS = 900_000_000
 GROUPS_PER_INTERVAL = 4
 """A node with more groups has the indexes of each recorded less often."""
+NOT_SUPPORTED = re.compile(r"operation not supported|\bE(?:OP)?NOTSUPP?\b", re.IGNORECASE)
+"""The error of calls that no FUSE disk can serve, or even see."""
 
 
 class StatusPoller:
@@ -194,6 +197,8 @@ class StatusPoller:
         with contextlib.suppress(BackendError, Refused):  # the disk is plain, or gone, which the supervisor reports
             if refused := node.disk.refused_calls():
                 value |= {"refused_calls": list(refused), "refused_ago_s": round(min(refused.values()), 3)}
+            elif "fuse" in self._cluster.backend.capabilities() and NOT_SUPPORTED.search(f"{words}\n{lines}"):
+                value["refused_calls"] = ["a call that the kernel does not pass on to it, such as FIEMAP"]
         self._recorder.nemesis("crash", {**value, "watched": self._cluster.is_on_this_machine(node)})
         log.info("the process of %s ended by itself (code %s): %s", name, code, words)
 

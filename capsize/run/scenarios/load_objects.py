@@ -60,7 +60,7 @@ class LoadObjects(Objects):
     def __iter__(self) -> Iterator[Objects]:
         return (self[:1] for _ in self.keys)
 
-    def __getitem__(self, part: slice) -> Objects:
+    def __getitem__(self, part: int | slice) -> Objects:
         return LoadObjects(self._session, self._load, self._tally, len(self.keys[part]) or 1)
 
     def fill(self, via: Via = None) -> Objects:

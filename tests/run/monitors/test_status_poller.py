@@ -147,6 +147,23 @@ def test_a_crash_is_recorded_with_the_calls_that_its_disk_refused(monkeypatch: p
     ]
 
 
+@pytest.mark.parametrize(
+    ("disk", "words", "is_doubtful"),
+    [("fuse", "Operation not supported", True), ("disks", "Operation not supported", False), ("fuse", "panic", False)],
+)
+def test_a_crash_may_come_from_a_call_that_the_disk_never_saw(disk, words, is_doubtful, monkeypatch) -> None:
+    world, recorder = World(1), Lines()
+    cluster = cluster_of(world, FakeSystem())
+    cluster.system.nodes = cluster.nodes
+    cluster.start()
+    monkeypatch.setattr(cluster.backend, "capabilities", lambda: frozenset({disk}))
+    monkeypatch.setattr(cluster, "crash_output", lambda node: words)
+    world.alive["n1"] = False
+    active = ActiveFaults(cluster.nodes, cluster.restart)
+    StatusPoller(cluster, active, cast(Recorder, recorder), origin_ns=0).detect_crashes()
+    assert ["refused_calls" in value for _, value in recorder.lines] == [is_doubtful]
+
+
 def test_a_crash_is_recorded_if_the_node_has_a_plain_disk(monkeypatch: pytest.MonkeyPatch) -> None:
     def refuse() -> list[str]:
         raise Refused("n1: disks were switched off")
