@@ -386,7 +386,7 @@ for first in range(0, wanted, group):
 capsize_us, driver_us = (1e6 * (end - begin) / events for begin, end in zip(before, used_s()))
 print(json.dumps([capsize_us, driver_us, sum(result.valid is False for result in results)]))
 """
-"""Generates, simulates and checks default runs until they have enough events. Earlier versions must run it, too."""
+"""Generates, simulates and checks default runs until they have enough events."""
 
 
 @dataclass(frozen=True, slots=True)

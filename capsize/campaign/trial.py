@@ -13,6 +13,7 @@ from capsize.analysis.coverage_point import CoveragePoint, points_of_result
 from capsize.analysis.ignoring import first_ignored
 from capsize.diagnosis.catalog import anomaly_name
 from capsize.errors import UsageError
+from capsize.history.migrations.trials import migrate_trial
 from capsize.history.store import read_json
 from capsize.history.versions import VERSIONS
 from capsize.nemesis.schedule import Schedule, parse
@@ -65,6 +66,7 @@ class Trial:
     @staticmethod
     def from_json(data: Mapping[str, Any]) -> Trial:
         """Return the trial that `to_json` wrote, in its own class. Raises UsageError for an invalid schedule."""
+        data = migrate_trial(data)
         schedule = parse(json.dumps(data["schedule"]), where="the trial's schedule")
         options = dict(data["options"])
         kind = next((kind for key, kind in _CLASS_BY_OPTION.items() if key in options), Trial)
@@ -118,12 +120,7 @@ class LibraryTrial(Trial):
         return LibraryTrial(trial.seed, {**trial.options, "runs": 1}, trial.schedule)
 
 
-@dataclass(frozen=True, slots=True)
-class LegacyTrial(Trial):
-    """A trial of the earlier simulator. It must be translated before it runs (testbeds/legacy_trials.py)."""
-
-
-_CLASS_BY_OPTION: Mapping[str, type[Trial]] = {"script": ScriptTrial, "settings": LegacyTrial, "runs": LibraryTrial}
+_CLASS_BY_OPTION: Mapping[str, type[Trial]] = {"script": ScriptTrial, "runs": LibraryTrial}
 """trial.json does not name the class; each has an option that no other has."""
 
 

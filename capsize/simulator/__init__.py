@@ -24,5 +24,6 @@ Each group imports only from the groups below it.
 `checks/` watches a run while it lasts, and hands its facts to the checkers in `analysis/`.
 `drivers/` connects Raft libraries to the simulator: a program, a WebAssembly module, or the reference Raft.
 
-A seed repeats exactly: no code here reads a clock, and every random number comes from a named stream of the seed.
+A seed repeats exactly within one release: no code here reads a clock, and every random number comes from a named
+stream of the seed.
 """

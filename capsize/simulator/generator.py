@@ -12,7 +12,7 @@ from dataclasses import fields, replace
 from typing import Any
 
 from capsize.checker.liveness.majorities import PARTIAL_PARTITION, STALLED_DISK
-from capsize.errors import UsageError, no_such
+from capsize.errors import no_such
 from capsize.nemesis.faults import FAULTS as FAULT_CLASSES
 from capsize.nemesis.faults.clock import RateTime
 from capsize.nemesis.faults.composite.hand_over import hand_over
@@ -30,7 +30,7 @@ from capsize.simulator.checks.liveness import CUT_OFF, DOWN
 from capsize.simulator.drivers.core import About
 from capsize.simulator.nemesis.supported import FAULTS
 from capsize.simulator.node import FAILPOINTS, RARE_WRITE
-from capsize.simulator.settings import ORDERED_CANDIDATES, REVISION, Load, Settings
+from capsize.simulator.settings import Load, Settings
 
 BEGIN_S, END_S = 0.4, 0.2
 """Without faults at the beginning and at the end of the load."""
@@ -108,7 +108,6 @@ def generate_run(
         "disk_ms": rng.choice(([0.3, 2.0], [0.3, 2.0], [2.0, 20.0])),
         "together_ms": rng.choice((0.1, 1.0, 2.0, 2.0)),
         "spare": rng.random() < 0.5 and "power-loss" in words,
-        "exact_faults": True,
         "echoes": rng.choice((0.0, 0.3, 1.0)) if "messages" in words else 0.0,
         "load": {
             "rate": rng.choice((30.0, 60.0, 100.0)),
@@ -121,13 +120,8 @@ def generate_run(
             **({} if operations is None else {"most": operations, "rate": max(1.0, 1.5 * operations / limit_s)}),
         },
     }
-    if REVISION > ORDERED_CANDIDATES:
-        options["revision"] = REVISION
     options |= opt_ins.varied_settings(seed, about, fixed, size)
     options |= opt_ins.member_options(stream(seed, "members"), about, words)
-    has_learners = options.get("learners") or any(quirk.name.startswith("members.") for quirk in quirks)
-    if has_learners and "bit-flip" in words:
-        options["counts_voters"] = True
     options |= _lasting_faults(stream(seed, "lasting"), _with_claims_of(quirks, about), words, options)
     failpoints = (*FAILPOINTS, *about.failpoints)
     steps = _random_faults(rng, words, failpoints, limit_s) + _crashes(rng, words, failpoints, limit_s)
@@ -202,7 +196,7 @@ def _lasting_faults(
 ) -> dict[str, Any]:
     """Return the options for faults under which a majority must serve (`liveness`)."""
     outages = [outage for outage, kind in ((CUT_OFF, "partition"), (DOWN, "kill")) if kind in words]
-    sampled: dict[str, Any] = {"converges": True, "waits_for_checks": True}
+    sampled: dict[str, Any] = {}
     if outages and rng.random() < MAJORITY_FIRST_SHARE:
         sampled["minority"] = rng.choice(outages)
     uniform = {name: value for name, value in options["options"].items() if name not in options.get("varied", ())}
@@ -224,9 +218,7 @@ def _retry_options(rng: random.Random, words: Sequence[str]) -> dict[str, Any]:
 
 
 def settings_from(seed: int, options: Mapping[str, Any], schedule: Schedule) -> Settings:
-    """Return the settings of a run from its stored options. Raises UsageError for an unknown drill or revision."""
-    if (revision := options.get("revision", 0)) not in range(REVISION + 1):
-        raise UsageError(f"the trial needs revision {revision!r} of the simulator; install a newer capsize")
+    """Return the settings of a run from its stored options. Raises UsageError for an unknown drill."""
     for name, _ in options.get("drills", ()):
         if name not in DRILLS:
             raise no_such("drill", name, DRILLS)

@@ -237,14 +237,16 @@ class Run:
         reads = clients.read_all(FINAL_READ_INTERVAL_US)
         yield from world.until(world.now + reads * FINAL_READ_INTERVAL_US)
         yield from world.until(world.now + FINAL_READ_TIMEOUT_US, lambda: not clients.open)
-        if settings.converges:
-            yield from self.liveness.check_members()
-        if self.changes_members and not self.liveness.stalls:
-            yield from self._check_new_members()
+        yield from self._check_members()
         if not self.liveness.stalls and not self.not_recovered:
             yield from self._run_drills()
         if not self.liveness.stalls and not self.not_recovered:
             yield from self._retry_unsuccessful()
+
+    def _check_members(self) -> Steps:
+        yield from self.liveness.check_members()
+        if self.changes_members and not self.liveness.stalls:
+            yield from self._check_new_members()
 
     def _run_drills(self) -> Steps:
         world, liveness = self.world, self.liveness
@@ -276,9 +278,8 @@ class Run:
         chosen = {Check.MAJORITY_ALONE: bool(settings.minority), Check.LOST_LEADER: settings.spare}
         due = [check for check, is_chosen in chosen.items() if is_chosen]
         members = liveness.members
-        if not settings.waits_for_checks or members is None:
-            why = Obstacle.UNCONFIRMED if settings.waits_for_checks else Obstacle.MEMBERS_CHANGED
-            liveness.checks |= dict.fromkeys(due, why)
+        if members is None:
+            liveness.checks |= dict.fromkeys(due, Obstacle.UNCONFIRMED)
             return
         if obstacle := liveness.obstacle_to_losing(members):
             liveness.checks |= dict.fromkeys(due, obstacle)
@@ -310,7 +311,7 @@ class Run:
         """Ask the healed cluster for each operation type that has not succeeded yet, and for enough successes."""
         load, successes, operator = self.settings.load, self.successes, self.nemesis.operator
         full_load = load.clients and load.only is None and load.most is None  # otherwise the requests were chosen
-        waits_us = QUICK_RETRIES_US + SLOW_RETRIES_US if self.settings.waits_for_checks else QUICK_RETRIES_US
+        waits_us = QUICK_RETRIES_US + SLOW_RETRIES_US
         for f in sorted(self.about.requests):  # members before transfer, which needs a second voter
             tried = successes.tries[f] or (f == "members" and operator.members != operator.confirmed)
             required = f == self.settings.must_succeed or (full_load and tried)
@@ -325,7 +326,7 @@ class Run:
                     self.clients.retry("write", attempt)
                 sender.retry(f, attempt)
                 yield from self.world.until(self.world.now + wait_us)
-        if full_load and self.settings.waits_for_checks:
+        if full_load:
             yield from self._add_successes(waits_us)
 
     def _add_successes(self, waits_us: Sequence[int]) -> Steps:

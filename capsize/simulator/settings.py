@@ -9,13 +9,6 @@ from typing import Any
 from capsize.nemesis.schedule import Schedule
 from capsize.simulator.network import Disturbance
 
-REVISION = 1
-"""The revision of the simulator that new trials get. Stored trials must repeat byte for byte, so a correction that
-changes runs raises this number, and applies only if `Settings.revision` has reached it. Add no further switch."""
-ORDERED_CANDIDATES = 1
-"""The revision from which the first of a script's rival candidates gets the votes, even if it syncs before it asks.
-It changes no other run, so other trials do not state it, and earlier releases can still repeat them."""
-
 
 @dataclass(frozen=True, slots=True)
 class Load:
@@ -71,17 +64,8 @@ class Settings:
     """What happens to a minority after the faults, while the others must serve: see `liveness`."""
     claim: str = ""
     """The condition that the healed cluster must survive in the end, if its core claims that: see `About.claims`."""
-    converges: bool = False
-    """Whether every member must take writes and catch up in the end. Trials of earlier releases do not ask that."""
-    waits_for_checks: bool = False
-    """Whether the last checks wait for a leader and for confirmed members. Otherwise, as in trials of earlier releases,
-    they are skipped, and a run that changes members never checks `minority` and `spare`. Such trials also read from
-    the wording of errors which nodes owe writes."""
     echoes: float = 0.0
     """How likely a node receives old messages again when it boots or changes its role."""
-    exact_faults: bool = False
-    """Whether a heal ends only its own fault, a fault lands only if it has an effect, and only an election fires the
-    trigger `leader`. Trials of earlier releases lack that, and must repeat as they were."""
     schedule: Schedule = field(default=Schedule((), 0))
     disturbed: Sequence[Disturbance] | None = None
     """If given, exactly these messages are disturbed, not those that the schedule's faults choose."""
@@ -97,10 +81,6 @@ class Settings:
     """Share of the joining and leaving nodes that become learners."""
     addresses: bool = False
     """Whether nodes have addresses, and may get new ones."""
-    counts_voters: bool = False
-    """Whether bit flips are limited to a minority of the voters, not of all nodes."""
-    revision: int = 0
-    """The `REVISION` with which the trial was generated."""
 
     def core_at(self, node: int, incarnation: int) -> Mapping[str, Any]:
         """Return the settings for one boot of a node. Both count from 1."""

@@ -21,7 +21,7 @@ from capsize.checker.timers.disturbances import (
     overlaps,
     recorded_disturbances,
 )
-from capsize.checker.timers.lines import follows_skips, is_earlier_run
+from capsize.checker.timers.lines import follows_skips
 from capsize.history.cluster.clock_changes import NEVER_NS, Shift, skips, wall_shifts
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
@@ -49,8 +49,6 @@ class RunClock:
         self.may_miss_elections = not timeline.leaders and len(nodes) > 1
         """Whether a leader may have changed between two requests. Only statuses would show that."""
         self.skips, self.wall_shifts = skips(history), wall_shifts(history)
-        if is_earlier_run(timeline):
-            self.wall_shifts = [shift._replace(max_ns=NEVER_NS) for shift in self.wall_shifts]
         skipped = [Shift(skip.start_ns, skip.end_ns, ns(skip.seconds)) for skip in self.skips]
         drifts = [
             Shift(fault.start_ns, NEVER_NS if fault.end_ns is None else fault.end_ns, NEVER_NS)
@@ -71,7 +69,7 @@ class RunClock:
         self._delays: dict[int, list[Span]] = {}
         self._failures = sorted(failures)
         self._holdups = merge_spans([*recorded, *self.slower_than(COMMIT_NS), *(each[:2] for each in skipped)])
-        self.backlogs = [] if is_earlier_run(timeline) else list(self._backlogs(history, commands))
+        self.backlogs = list(self._backlogs(history, commands))
         """After each skip, the span in which the server may still work off the timers that became due at once."""
 
     def _backlogs(self, history: History, commands: Collection[str]) -> Iterator[Span]:
@@ -92,7 +90,7 @@ class RunClock:
 
     def commits_promptly(self, lost: Operation, until_ns: int) -> bool:
         """Return whether nothing shows that the cluster can have held up a command whose answer was lost."""
-        if not self.timeline.leaders or is_earlier_run(self.timeline):
+        if not self.timeline.leaders:
             return False
         failures = bisect_left(self._failures, (until_ns,)) - bisect_left(self._failures, (lost.call_ns,))
         return failures <= 1 and not overlaps(self._holdups, lost.call_ns, until_ns)

@@ -7,7 +7,7 @@ from typing import Any
 
 from capsize.checker.linearizability.outcome import TimeFigures, TimerFigures
 from capsize.checker.spec.timers import WATCH
-from capsize.checker.timers.lines import LINE, PHASE, is_earlier_run
+from capsize.checker.timers.lines import LINE, PHASE
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
@@ -80,7 +80,7 @@ def _lacks(figures: JsonObject, timeline: Timeline) -> Iterator[str]:
             f"none of {count(started, 'timer')} was seen to run; "
             "add a timer of a few seconds, and a query that shows its effect"
         )
-    elif not is_earlier_run(timeline):
+    else:
         kinds = [kind for kind in timers.children("kinds") if kind.number("late") is not None]
         # Only a run can be expected to ask right after a deadline.
         evidence = "in_time" if timeline.lines(LINE) else "seen"

@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from capsize.checker.cluster.trouble import Kind, every_trouble
 from capsize.checker.liveness.limits import Limits, ns
-from capsize.checker.timers.lines import PHASE, is_earlier_run
+from capsize.checker.timers.lines import PHASE
 from capsize.history.cluster.clock_changes import NEVER_NS
 from capsize.history.cluster.timeline import SCENARIO, Timeline, group_of_event
 from capsize.history.columns import History
@@ -38,8 +38,7 @@ def recorded_disturbances(history: History) -> Iterator[Span]:
             yield begin_ns, quiet_ns if quiet_ns is not None and begin_ns <= quiet_ns else NEVER_NS
     yield from _elections(history, ns(Limits.of(timeline).election_s) + POLL_DELAY_NS)
     for trouble in every_trouble(timeline):
-        is_about_service = trouble.kind in (Kind.COPY, Kind.CLIENTS)  # these explain only why there is no answer
-        if not is_about_service or is_earlier_run(timeline):
+        if trouble.kind not in (Kind.COPY, Kind.CLIENTS):  # these explain only why there is no answer
             yield trouble.start_ns, trouble.end_ns
     if history.truncated:  # what disturbed the end may be missing
         yield 0, NEVER_NS
@@ -52,7 +51,7 @@ def classify_requests(history: History, waiting: Collection[str]) -> tuple[list[
     serve, the leader may have changed. `not_leader` adds nothing to the nodes' statuses, if the run has them.
     """
     timeline = Timeline.of(history)
-    has_statuses, is_earlier = bool(timeline.leaders), is_earlier_run(timeline)
+    has_statuses = bool(timeline.leaders)
     steady: list[Span] = []
     disturbed: list[Span] = []
     serving, refusing = defaultdict[str, set[str | None]](set), defaultdict[str, set[str | None]](set)
@@ -60,9 +59,7 @@ def classify_requests(history: History, waiting: Collection[str]) -> tuple[list[
         if op.f in waiting:
             continue
         is_redirect = bool(op.meta.get("not_leader"))
-        if is_earlier:
-            is_steady = op.outcome == "ok" or is_redirect
-        elif op.outcome == "ok":
+        if op.outcome == "ok":
             is_steady = op.node not in refusing[op.f]
             serving[op.f].add(op.node)
             refusing[op.f].discard(op.node)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from capsize.checker.liveness import limits
 from capsize.history.cluster.timeline import Timeline
 
 LINE = "time-check"
@@ -11,11 +10,6 @@ FOLLOWS_SKIPS = "follows_skips"
 """Its key that says whether a trial has shown that the server's timers count skipped time."""
 PHASE = "deadlines"
 """The phase of the deadline experiment, in which all nodes run and are polled."""
-
-
-def is_earlier_run(timeline: Timeline) -> bool:
-    """Return whether a release without the deadline experiment recorded the run. Its rules then still apply."""
-    return bool(timeline.lines(limits.LINE)) and not timeline.lines(LINE)
 
 
 def follows_skips(timeline: Timeline) -> bool:

@@ -60,8 +60,7 @@ def _cached(target: Path, fill: Callable[[Path], None], doing: str) -> Path:
             fill(work)
             work.rename(target)
         except OSError as error:
-            if not target.is_dir():  # else an older capsize, which takes no lock, was faster
-                raise AdapterError(f"cannot fill {target}: {error}") from None
+            raise AdapterError(f"cannot fill {target}: {error}") from None
         finally:
             shutil.rmtree(work, ignore_errors=True)
     return target

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from capsize.campaign.trial import LegacyTrial, LibraryTrial, ScriptTrial, Trial, read_trial
+from capsize.campaign.trial import LibraryTrial, ScriptTrial, Trial, read_trial
 from capsize.nemesis.schedule import Schedule
 
 STORED = Path(__file__).parents[1] / "golden" / "trials"
@@ -21,7 +21,6 @@ BATCH = LibraryTrial.batch(1, 16)
     [
         Trial(1, {"nodes": 3}, NO_FAULTS),
         ScriptTrial(1, {"script": "mine", "text": "lead 1", "wrong": {"4": 2}}, NO_FAULTS),
-        LegacyTrial(1, {"settings": {}}, NO_FAULTS),
         BATCH,
         BATCH.member(Trial(2, {"nodes": 3}, NO_FAULTS)),
     ],

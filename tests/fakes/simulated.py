@@ -25,7 +25,7 @@ from capsize.simulator.settings import Settings
 from capsize.trace.events import TraceEvent, one_by_one
 
 MAX_SEEDS = 80
-LASTING = ("minority", "claim", "converges")
+LASTING = ("minority", "claim")
 
 
 @dataclass(frozen=True)

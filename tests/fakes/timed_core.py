@@ -155,8 +155,8 @@ class Timed:
 
 
 OPTIONS = {
-    "nodes": 3, "time_limit_s": 1.0, "load": {"clients": 3, "rate": 15.0}, "converges": True, "exact_faults": True,
-    "waits_for_checks": True, "deadlines": True, "whole_configurations": True, "learners": 1.0, "addresses": True,
+    "nodes": 3, "time_limit_s": 1.0, "load": {"clients": 3, "rate": 15.0},
+    "deadlines": True, "whole_configurations": True, "learners": 1.0, "addresses": True,
 }  # fmt: skip
 
 

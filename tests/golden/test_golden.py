@@ -4,8 +4,8 @@ If a change is meant, write the files anew and read their diff:
 
     CAPSIZE_GOLDEN=write pytest tests/golden
 
-That also adds a trial for a mutant that has none. A changed `history` or `traces` line is never meant: stored trials
-must repeat byte for byte.
+That also finds a trial for a mutant that has none, or that its trial no longer shows. A changed `history` or `traces`
+line means that the simulator or the reference Raft runs differently.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ import pytest
 
 from capsize.campaign.testbeds.scripts import plain_trials
 from capsize.campaign.testbeds.simulated import simulated_testbed
-from capsize.campaign.trial import Trial
+from capsize.campaign.trial import Trial, read_trial
 from capsize.history.verdict import Verdict
 from capsize.raft.mutants import catalogue
 from capsize.report import text
@@ -92,9 +92,9 @@ def described(folder: Path) -> str:
 def test_a_stored_trial_gives_the_same_result(name, tmp_path) -> None:
     testbed = simulated_testbed("raft", fixed={"mutant": "" if name == CLEAN else name})
     stored, expected = HERE / "trials" / f"{name}.json", HERE / "expected" / f"{name}.txt"
-    if WRITE and not stored.exists():
+    if WRITE and not (stored.exists() and testbed.execute(read_trial(stored)).valid is (name == CLEAN)):
         stored.write_text(json.dumps(find_trial(testbed, name).to_json()) + "\n")
-    testbed.keep(Trial.from_json(json.loads(stored.read_text())), tmp_path / "run", "capsize simulate")
+    testbed.keep(read_trial(stored), tmp_path / "run", "capsize simulate")
     actual = described(tmp_path / "run")
     assert f"== verdict\n{name == CLEAN}\n" in actual
     if WRITE:

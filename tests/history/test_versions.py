@@ -25,7 +25,7 @@ def test_a_recorded_history_and_its_copy_state_the_version(tmp_path):
 def test_a_trial_states_its_version_under_any_name(tmp_path):
     trial = Trial(1, {}, Schedule((), 1))
     (path := tmp_path / "renamed.json").write_text(json.dumps(trial.as_file()))
-    assert (trial.as_file()["version"], read_trial(path)) == (3, trial)
+    assert (trial.as_file()["version"], read_trial(path)) == (4, trial)
 
 
 def test_a_newer_history_is_refused(tmp_path):

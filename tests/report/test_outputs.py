@@ -164,7 +164,7 @@ def test_a_finding_of_the_simulator_is_kept_as_the_schema_says(
     trial = replace(drawn, schedule=Schedule(drawn.schedule.steps[:2], 3))
     folder = tmp_path / "run"
     testbed.keep(trial, folder, testbed.command(trial, folder))
-    assert json.loads((folder / "trial.json").read_text())["version"] == 3
+    assert json.loads((folder / "trial.json").read_text())["version"] == 4
     assert read_trial(folder / "trial.json") == trial
     run = json.loads((folder / "run.json").read_text())
     held(run, "run.json")

@@ -54,7 +54,7 @@ def states(run: Run) -> list[tuple[str, str]]:
 def test_a_removed_member_returns_under_its_number_unless_the_core_forbids_it() -> None:
     core = Changing()
     run = execute(core, [REMOVE])
-    assert core.asked == [[1, 3], [1, 2, 3]]
+    assert core.asked == [[1, 3], [1, 2, 3], [1, 2, 3]], "the last checks confirm the members"
     assert states(run) == [("remove-member", "healed")]
     assert all(node.up for node in run.nodes.values())
 
@@ -96,28 +96,27 @@ def test_changes_that_never_happen_do_not_land_and_the_run_says_so(outcome: str 
     verdict = check_simulation(run)
     assert verdict.valid == "unknown"
     (because,) = [reason for finding in verdict.axes.values() for reason in finding.because if "members" in reason]
-    assert re.match(r"none of 36 members\D*succeeded\D*30\D*healed\D*36 ", because)
+    assert re.match(r"none of 81 members\D*succeeded\D*60\D*healed\D*81 ", because)
     assert why in because
 
 
 @pytest.mark.parametrize(("until_us", "skipped"), [(1 << 60, "members-unconfirmed"), (8_000_000, None)])
 def test_the_last_checks_wait_for_the_members_or_say_that_they_are_unknown(until_us: int, skipped: str | None) -> None:
-    run = execute(Changing("fail", until_us), [REMOVE], converges=True, waits_for_checks=True)
+    run = execute(Changing("fail", until_us), [REMOVE])
     checks = check_simulation(run).figures["checks"]
     assert (checks["skipped"].get("each-member"), "each-member" in checks["judged"]) == (skipped, not skipped)
 
 
 @pytest.mark.parametrize(("until_us", "valid"), [(40_000_000, True), (1 << 60, "unknown")])
 def test_a_core_may_take_long_for_its_first_change_of_members(until_us: int, valid: bool | str) -> None:
-    run = execute(Changing(None, until_us), [], voters=2, waits_for_checks=True)
+    run = execute(Changing(None, until_us), [], voters=2)
     assert check_simulation(run).valid == valid
 
 
-@pytest.mark.parametrize(("waits", "valid"), [(True, True), (False, "unknown")])
-def test_the_healed_cluster_adds_the_successes_that_the_load_lacked(waits: bool, valid: bool | str) -> None:
-    settings = Settings(1, 3, 0.5, load=Load(1, 1.0), waits_for_checks=waits)
+def test_the_healed_cluster_adds_the_successes_that_the_load_lacked() -> None:
+    settings = Settings(1, 3, 0.5, load=Load(1, 1.0))
     (run,) = SideBySide(Primary).execute([lambda handle: Run(settings, about_from(HELLO), handle=handle)])
-    assert check_simulation(run).valid == valid
+    assert check_simulation(run).valid is True
 
 
 def test_a_kind_of_request_that_fails_only_under_faults_is_no_alarm() -> None:

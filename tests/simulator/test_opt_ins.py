@@ -134,13 +134,10 @@ def test_a_removed_node_returns_with_a_new_address() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("counts_voters", "damaged"), [(True, {1}), (False, {1, 2})])
-def test_bits_flip_only_on_a_minority_of_the_voters(counts_voters: bool, damaged: set[int]) -> None:
+def test_bits_flip_only_on_a_minority_of_the_voters() -> None:
     flips = Schedule((step("bit-flip", "n1", 1.5, 0.1), step("bit-flip", "n2", 1.7, 0.1)), 1)
-    settings = Settings(
-        1, 5, 2.0, {"quirk": "members.learners"}, Load(3, 15), schedule=flips, counts_voters=counts_voters
-    )
-    assert executed(lambda handle: Run(settings, ReferenceRaft().about, handle=handle)).run.nemesis.damaged == damaged
+    settings = Settings(1, 5, 2.0, {"quirk": "members.learners"}, Load(3, 15), schedule=flips)
+    assert executed(lambda handle: Run(settings, ReferenceRaft().about, handle=handle)).run.nemesis.damaged == {1}
 
 
 @pytest.mark.parametrize(

@@ -64,7 +64,7 @@ def test_healing_resumes_every_goroutine_and_disarms_every_site(testbed: Simulat
 def test_a_site_that_waits_for_a_paused_node_is_disarmed_after_it_is_armed(testbed: SimulatedCore) -> None:
     pause = {"at_s": 0.1, "duration_s": 60, "fault": {"fault": "pause-process", "target": "n1"}}
     core, trial = racy_core.Racy(), trial_with(pause, preempt(0.2, RACE, duration_s=60))
-    list(SideBySide(lambda: core).execute([testbed.start(replace(trial, options={**OPTIONS, "exact_faults": True}))]))
+    list(SideBySide(lambda: core).execute([testbed.start(trial)]))
     assert not core.armed
     assert not core.held
 
@@ -97,6 +97,6 @@ def test_a_stale_role_during_a_preemption_does_not_show_that_followers_serve(
             role = "follower" if 300_000 < now < stale_until_us else "leader"
             return {**super()._answer(number, now, word, *given), "state": {"role": role, "term": 1}}
 
-    trial = replace(trial_with(preempt(0.2, HARMLESS, 0.3)), options={**OPTIONS, "exact_faults": True})
+    trial = trial_with(preempt(0.2, HARMLESS, 0.3))
     (run,) = SideBySide(Stale).execute([testbed.start(trial)])
     assert run.clients.followers_serve == followers_serve

@@ -38,7 +38,7 @@ def execute(
 
 
 def test_a_correct_core_is_valid_through_every_fault() -> None:
-    words = ["kill", "power-loss", "pause-process", "pause-disk", "slow-disk", "fail-fsync", "time-rate"]
+    words = ["kill", "power-loss", "pause-process", "pause-disk", "slow-disk", "time-rate", "fail-fsync"]
     steps = [
         {"at_s": 0.3 + 0.2 * n, "duration_s": 0.1, "fault": {"fault": word, "target": "n1"}}
         for n, word in enumerate(words)

@@ -187,8 +187,7 @@ def test_the_first_candidate_asks_first_even_if_it_syncs_but_stored_trials_keep_
     try:
         testbed = SimulatedCore(command, driver(command).core.about, (), (), {}, None, None)
         (trial,) = plain_trials(testbed, parse("campaign 1 2", "mine"))
-        stored = replace(trial, options={key: value for key, value in trial.options.items() if key != "revision"})
-        assert (first_to_ask(trial), first_to_ask(stored)) == (1, 2)
+        assert first_to_ask(trial) == 1
     finally:
         close(command)
 

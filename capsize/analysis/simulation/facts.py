@@ -1,6 +1,6 @@
 """What the simulator saw in a run, beyond its history and its traces. A stored run has it in `simulation.json`.
 
-It is a file of its own because a stored trial must repeat its history and its traces byte for byte.
+It is a file of its own, so that the history and the traces are those of a real run.
 """
 
 from __future__ import annotations

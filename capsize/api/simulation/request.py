@@ -11,10 +11,9 @@ from typing import Any
 
 from capsize.api.listener import Listener
 from capsize.api.run_config import parse_faults, seed_or_random
-from capsize.campaign.testbeds.legacy_trials import translate_legacy
 from capsize.campaign.testbeds.scripts import in_turn, load_scripts, names_file, playable_scripts, trials_of
 from capsize.campaign.testbeds.simulated import SimulatedCore, simulated_testbed
-from capsize.campaign.trial import LegacyTrial, ScriptTrial, Trial, read_trial
+from capsize.campaign.trial import ScriptTrial, Trial, read_trial
 from capsize.cluster.loading.find import load
 from capsize.config import check_between, parse_options
 from capsize.credentials import refuse_masked
@@ -91,7 +90,7 @@ class Request:
             listener.status("playing the scripts without faults")
             return _of_scripts(self.scripts, testbed, self.seed, self.runs)
         if self.trial:
-            trials = [_read(self.trial, testbed, listener)]
+            trials = [_read(self.trial, testbed)]
         else:
             first = seed_or_random(self.seed)
             trials = [testbed.generate(number) for number in range(first, first + (self.runs or 1))]
@@ -114,13 +113,9 @@ class Request:
         return shlex.join(["capsize", "simulate", *words])
 
 
-def _read(path: Path, testbed: SimulatedCore, listener: Listener) -> Trial:
+def _read(path: Path, testbed: SimulatedCore) -> Trial:
     """Return the trial in a file, with the settings that the user fixed."""
     trial = read_trial(path)
-    if isinstance(trial, LegacyTrial):
-        trial, left_out = translate_legacy(trial)
-        missing = f", without {', '.join(left_out)}" if left_out else ""
-        listener.log(f"{path}: written by an earlier simulator; repeated as closely as possible{missing}")
     trial = testbed.fixing(trial)
     refuse_masked(trial.options["options"])
     return trial

@@ -16,10 +16,9 @@ from capsize.campaign.batches import GroupTask
 from capsize.campaign.finding.outcome import are_related
 from capsize.campaign.finding.rate import MAX_TRIES, Tally
 from capsize.campaign.finding.reproducer import SimulatedReproducer
-from capsize.campaign.testbeds.legacy_trials import translate_legacy
 from capsize.campaign.testbeds.scripts import played
 from capsize.campaign.testbeds.simulated import SimulatedCore
-from capsize.campaign.trial import LegacyTrial, ScriptTrial, Trial, TrialResult
+from capsize.campaign.trial import ScriptTrial, Trial, TrialResult
 from capsize.campaign.workers import Workers, in_order
 from capsize.seed import stream
 from capsize.simulator.scripts.single_faults import single_faults
@@ -31,8 +30,6 @@ GROUP_SIZE = 8
 def fresh_trials(reproducer: SimulatedReproducer, testbed: SimulatedCore, start: int = 0) -> Iterator[Trial]:
     """Yield trials without end, from the one with the number `start`."""
     trial = reproducer.unshrunk or reproducer.trial
-    if isinstance(trial, LegacyTrial):
-        trial = translate_legacy(trial)[0]
     faults: list[dict[int, int]] = []
     if isinstance(trial, ScriptTrial) and trial.injected:  # its fault has a position, which any change can shift
         faults = list(single_faults(played(testbed, _with_options(trial, wrong={})).decisions))

@@ -16,7 +16,6 @@ from capsize.simulator.run import Run
 from capsize.simulator.scripts.parser import Script, named_script, own_scripts, parse
 from capsize.simulator.scripts.player import Scripted
 from capsize.simulator.scripts.single_faults import single_faults
-from capsize.simulator.settings import ORDERED_CANDIDATES, REVISION
 
 ALL = "all"
 """Stands for all scripts that come with capsize."""
@@ -119,6 +118,4 @@ def _trial(testbed: Simulation, script: Script, core: dict[str, Any], faults: di
         "wrong": {str(index): choice for index, choice in faults.items()},
         **({"fresh_numbers": True} if fresh else {}),
     }
-    if script.has_rival_candidates or REVISION > ORDERED_CANDIDATES:
-        options["revision"] = REVISION
     return ScriptTrial(seed, options, Schedule((), 0))

@@ -29,11 +29,10 @@ from capsize.campaign.candidate import Candidate
 from capsize.campaign.testbeds.alarms import anomaly_names
 from capsize.campaign.testbeds.diagnosed import Diagnosed
 from capsize.campaign.testbeds.fingerprint import Fingerprint, fingerprint_of
-from capsize.campaign.testbeds.legacy_trials import translate_legacy
 from capsize.campaign.testbeds.scripts import promising
 from capsize.campaign.testbeds.simulated_shrinker import Failing, SimulatedShrinker
 from capsize.campaign.testbeds.testbed import Testbed
-from capsize.campaign.trial import TRIAL, LegacyTrial, LibraryTrial, Reason, ScriptTrial, Trial, TrialResult
+from capsize.campaign.trial import TRIAL, LibraryTrial, Reason, ScriptTrial, Trial, TrialResult
 from capsize.checker.explain import NOT_LINEARIZABLE
 from capsize.checker.models.model import plain
 from capsize.diagnosis.catalog import anomaly_name
@@ -237,8 +236,6 @@ class SimulatedCore(Testbed):
         """Return the smallest trial that still shows the anomaly `name`; None if the trial itself does not."""
         if isinstance(trial, ScriptTrial):  # with one fault at most
             return self.execute(trial)
-        if isinstance(trial, LegacyTrial):
-            trial = self.fixing(translate_legacy(trial)[0])
         alike = {name, NOT_LINEARIZABLE}  # with fewer requests, the explanation may give it another name
         first = {} if self.core == WORD else {setting: values[0] for setting, values in self.hello.settings.items()}
 

@@ -55,7 +55,7 @@ class SimulatedShrinker:
         self._unify_settings()
         for name in self.best.settings:
             self._fails(self.best.without_setting(name))
-        for name in ("spare", "echoes", "voters", "waits_for_checks", "learners", "addresses"):
+        for name in ("spare", "echoes", "voters", "learners", "addresses"):
             if self.best.others.get(name):
                 self._fails(self.best.with_options(**{name: 0}))
         for name in ("minority", "claim"):

@@ -12,8 +12,9 @@ from capsize.history.json_object import JsonObject
 LIBRARY = "library"
 """Up to 0.11, the folder of a real run had this one, with the first invalid simulated run of its library."""
 FIRST_WITH_EVIDENCE = (0, 10)
-"""Real runs before 0.8 lack the probes that prove a stall, and the experiments that excuse a changed field. Before 0.10
-they do not say which node led while the states were compared."""
+"""Real runs before 0.8 lack the probes that prove a stall, and the experiments that excuse a changed field.
+Before 0.9 they lack the experiment on deadlines, and before 0.10 they do not say which node led while
+the states were compared."""
 
 
 def missing_evidence(run: Mapping[str, Any], folder: Path) -> str | None:

@@ -13,7 +13,6 @@ from dataclasses import replace
 from typing import Any
 
 from capsize.analysis.simulation.facts import BOUNDED, Check, Obstacle
-from capsize.checker.liveness.by_wording import WordingTally
 from capsize.checker.liveness.majorities import PARTIAL_PARTITION, STALLED_DISK
 from capsize.checker.liveness.stall import LEFT_BEHIND, MAJORITY_STALLED, NODE_STALLED, Stall, frequent_errors
 from capsize.checker.liveness.tally import Tally
@@ -51,7 +50,6 @@ class Liveness:
         self._fault = FIRST_FAULT_NUMBER
         """The number of the last lasting fault."""
         self._writes = Tally(MAX_STALL_US * 1000)
-        self._by_wording = None if world.settings.waits_for_checks else WordingTally()
         self._counted = 0
         """How many operations of the history `_writes` has seen."""
         self._traced: dict[str, NodeState] = {}
@@ -70,7 +68,7 @@ class Liveness:
         if world.about.guarantees is not None and world.settings.deadlines:
             guarantees = world.about.guarantees.in_run(world.settings.values_of)
             self.deadlines = Deadlines(world, nemesis.operator, guarantees, self.checks)
-        elif world.about.guarantees is None and world.settings.waits_for_checks:
+        elif world.about.guarantees is None:
             self.checks |= dict.fromkeys(BOUNDED, Obstacle.NO_TIMEOUT)
 
     def check_majority(self, members: Sequence[SimulatedNode]) -> Steps:
@@ -121,7 +119,7 @@ class Liveness:
         world = self._world
         if not world.recorder.reports.led:
             return Obstacle.NO_LEADER
-        if world.settings.waits_for_checks and world.leader() is None:
+        if world.leader() is None:
             yield from world.until(world.now + MAX_STALL_US, lambda: world.leader() is not None)
         return Obstacle.ELECTION if world.leader() is None else None
 
@@ -132,7 +130,7 @@ class Liveness:
             operator.send_members()
             yield from self.deadlines.expect_confirmation()
             return True
-        for _ in range(CONFIRM_TRIES if world.settings.waits_for_checks else 1):
+        for _ in range(CONFIRM_TRIES):
             operator.request_members()
             yield from world.until(world.now + CONFIRM_TIMEOUT_US, lambda: operator.settled)
             if operator.settled:
@@ -260,10 +258,10 @@ class Liveness:
         return served()
 
     def _check_each_takes_a_write(self, nodes: Sequence[SimulatedNode], template: Stall) -> Steps:
-        since_ns, tally = self._world.now * 1000, self._by_wording or self._writes
+        since_ns = self._world.now * 1000
 
         def owing() -> list[SimulatedNode]:
-            return [node for node in nodes if not self._has_written(node, since_ns) and tally.owes(node.name)]
+            return [node for node in nodes if not self._has_written(node, since_ns) and self._writes.owes(node.name)]
 
         yield from self._write_until(lambda: not owing(), owing)
         if (stalled := owing()) and (yield from self._await_any_write(nodes)):
@@ -278,8 +276,6 @@ class Liveness:
             if op.f != "read":
                 name, return_ns, not_leader = str(op.node), op.return_ns or 0, op.meta.get("not_leader") is True
                 self._writes.add(name, op.outcome, return_ns, Invocation(op.f, op.key), not_leader=not_leader)
-                if self._by_wording is not None:
-                    self._by_wording.add(name, op.outcome, op.error or "", return_ns)
         self._counted = len(history)
         self._writes.followers_serve |= self._clients.followers_serve
         return self._writes.served_ns.get(node.name, -1) > since_ns

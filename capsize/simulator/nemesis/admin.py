@@ -317,7 +317,7 @@ class Operator:
         elif f == "members" and leader is not None:
             if self.members == self.confirmed and followers:
                 lost = [number for number in followers if self._world.nodes[number].gone]
-                self.members.remove(lost[0] if lost and self._world.settings.waits_for_checks else followers[-1])
+                self.members.remove(lost[0] if lost else followers[-1])
             if self.members != self.confirmed:
                 self.request(f, self._members_value())
 

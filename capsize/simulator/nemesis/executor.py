@@ -58,7 +58,6 @@ class SimulatedNemesis:
         self._nodes = NodeFaults(world, self.log)
         self.damaged = self._nodes.damaged
         """The nodes whose files were ever damaged."""
-        self._exact = world.settings.exact_faults
         self._landed = self._joined = 0
 
     @property
@@ -130,8 +129,7 @@ class SimulatedNemesis:
         if step.until is None:
             self._world.call_later(step.duration_s, undo_unless_ended)
         else:
-            action = undo_unless_ended if self._exact else undo
-            self.triggers.wait(step.until, step.duration_s, action, on_timeout=action)
+            self.triggers.wait(step.until, step.duration_s, undo_unless_ended, on_timeout=undo_unless_ended)
 
     # -- faults of the cluster ---------------------------------------------------------------------------------------
     def _inject(self, number: int, step: Step) -> None:
@@ -218,7 +216,7 @@ class SimulatedNemesis:
             self.log.record_injected(
                 number, DEMOTE if demote else step.kind, step.fault.to_json(), leaving, step.fault.does
             )
-        elif self._exact:
+        else:
             self.log.record_skipped(number, step, "no member can be removed now")
             return
         self._track(number, step, targets, has_landed=False)
@@ -227,16 +225,14 @@ class SimulatedNemesis:
         """Ask for snapshots or for a transfer. The fault lands when a core replies `ok`."""
         leader, asked = self._world.leader(), list[str]()
         for node in map(self._world.node, targets):
-            fault = number if self._exact and (request == "snapshot" or node is not leader) else None
+            fault = number if request == "snapshot" or node is not leader else None
             if request == "snapshot":
                 is_sent = self.operator.request(request, None, node, fault=fault)
             else:
                 is_sent = self.operator.request(request, node.number, fault=fault)
             if is_sent and fault is not None:
                 asked.append(node.name)
-        if not self._exact:
-            self._record_landed(number, step, targets)
-        elif asked:
+        if asked:
             self.log.record_injected(number, step.kind, step.fault.to_json(), asked, step.fault.does)
             self._track(number, step, asked, has_landed=False)
         elif request in self._world.about.requests:
@@ -291,7 +287,7 @@ class SimulatedNemesis:
         action, on_heal = FAULTS[step.fault.word].action, partial(self._on_heal, step)
         assert action is not None, step.fault.word
         why_not = {name: action(self._nodes, Hit(step.fault, self._world.node(name), rng, on_heal)) for name in targets}
-        hit = [name for name in targets if why_not[name] is None or not self._exact]
+        hit = [name for name in targets if why_not[name] is None]
         if hit:
             self._record_landed(number, step, hit)
         else:

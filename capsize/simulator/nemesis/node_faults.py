@@ -31,14 +31,10 @@ class Hit:
 
 
 class NodeFaults:
-    """Each action returns why it had no effect on its node, or None.
-
-    In trials without `exact_faults`, a heal undoes its state whatever else holds it, and any heal of a disk ends all
-    faults of that disk.
-    """
+    """Each action returns why it had no effect on its node, or None."""
 
     def __init__(self, world: World, log: NemesisLog) -> None:
-        self._world, self._log, self._exact = world, log, world.settings.exact_faults
+        self._world, self._log = world, log
         self.damaged: set[int] = set()
         """The nodes whose files were ever damaged."""
         self._holders: dict[tuple[str, int], list[Hit]] = {}
@@ -52,17 +48,13 @@ class NodeFaults:
 
         def release() -> None:
             holders = self._held(state, hit.node)
-            holders[:] = [other for other in holders if other is not hit and self._exact]
+            holders[:] = [other for other in holders if other is not hit]
             update(hit.node)
 
         hit.on_heal(release)
 
     def _held(self, state: str, node: SimulatedNode) -> list[Hit]:
         return self._holders.setdefault((state, node.number), [])
-
-    def _skips(self, node: SimulatedNode) -> bool:
-        """Return whether a fault that needs a running process leaves the node alone."""
-        return self._exact and not node.up
 
     # -- processes ---------------------------------------------------------------------------------------------------
     def kill(self, hit: Hit) -> str | None:
@@ -79,10 +71,10 @@ class NodeFaults:
 
     def _take_down(self, hit: Hit, *, power: bool, reordered: bool) -> str | None:
         node = hit.node
-        if self._skips(node) and (power or node.gone):  # it has nothing to lose
+        if not node.up and (power or node.gone):  # it has nothing to lose
             return NOT_RUNNING
         self._world.stop(node, power=power, reordered=reordered)
-        node.held_down = self._exact
+        node.held_down = True
         self._hold(DOWN, hit, self._start_unless_held)
         return None
 
@@ -94,11 +86,11 @@ class NodeFaults:
     def pause(self, hit: Hit) -> str | None:
         """Stop the process. A restart ends the pause."""
         node = hit.node
-        if self._skips(node):
+        if not node.up:
             return NOT_RUNNING
         if not node.paused:  # the earlier holders paused an earlier process
             self._held(PAUSED, node).clear()
-        node.paused = node.up
+        node.paused = True
         self._log.record_outages()
         self._hold(PAUSED, hit, partial(self._resume_unless_held, node.incarnation))
         return None
@@ -111,9 +103,9 @@ class NodeFaults:
     # -- clocks ------------------------------------------------------------------------------------------------------
     def change_rate(self, hit: Hit) -> str | None:
         """Let the clock run faster or slower, within the drift that the core allows. The latest fault decides."""
-        if self._skips(hit.node):
+        if not hit.node.up:
             return NOT_RUNNING
-        if self._exact and self._rate_of(hit.fault) == 1.0:
+        if self._rate_of(hit.fault) == 1.0:
             return "keeps the rate of its clock"
         self._hold(RATE, hit, self._update_rate)
         self._update_rate(hit.node)
@@ -147,7 +139,7 @@ class NodeFaults:
         return self._hold_disk(FAILING, hit, self._replace_disk)
 
     def _hold_disk(self, state: str, hit: Hit, heal: Callable[[SimulatedNode], None]) -> str | None:
-        if self._skips(hit.node):
+        if not hit.node.up:
             return NOT_RUNNING
         self._hold(state, hit, heal)
         self._update_disk(hit.node)
@@ -158,9 +150,6 @@ class NodeFaults:
         node.disk.range_ms = SLOW_SYNC_MS if self._held(SLOW, node) else None
 
     def _end_disk_fault(self, node: SimulatedNode) -> None:
-        if not self._exact:
-            for state in (FROZEN, SLOW, FAILING):
-                self._held(state, node).clear()
         self._update_disk(node)
         self._world.resume_syncs(node)
 
@@ -191,7 +180,7 @@ class NodeFaults:
         repair = flip(node.disk.data, hit.rng)
         if repair is not None:
             self.damaged.add(node.number)
-            earlier = self._repairs.get(node.number, []) if self._exact else []
+            earlier = self._repairs.get(node.number, [])
             self._repairs[node.number], node.disk.damaged = [*earlier, repair], True
             self._hold(DAMAGED, hit, self._repair_unless_held)
         self._world.start(node)
@@ -200,8 +189,6 @@ class NodeFaults:
     def _count_voters(self) -> int:
         """Return the fewest voters that any node counts. A damaged learner counts against them: it may be promoted."""
         world = self._world
-        if not world.settings.counts_voters:
-            return world.settings.nodes
         traced = {event.node: len(event.state.cfg) for event in world.recorder.trace if event.state.cfg}
         reported = [len(node.configuration.voters) for node in world.in_service if node.configuration is not None]
         return min(filter(None, (*traced.values(), *reported)), default=world.settings.nodes)

@@ -53,8 +53,7 @@ class Preemptions:
         _, step = self._open[node, number]
         self.landed.append(Preempted(number, step, node.name, site, tuple(map(str, effect[3]))))
         self._on_landed(self.landed[-1])
-        if self._world.settings.exact_faults:
-            node.preempted_until_us = max(node.preempted_until_us, self._world.now + int(step.duration_s * 1_000_000))
+        node.preempted_until_us = max(node.preempted_until_us, self._world.now + int(step.duration_s * 1_000_000))
         self._world.call_later(step.duration_s, partial(self._resume, node, number))
 
     def resume_all(self) -> None:
@@ -71,7 +70,7 @@ class Preemptions:
         def offer(_: object) -> Event | None:
             if not node.up or node.incarnation != incarnation:
                 return None
-            if node.queue and self._world.settings.exact_faults:  # a `resume` must not pass its `preempt`
+            if node.queue:  # a `resume` must not pass its `preempt`
                 node.queue.append(event)
                 return None
             return self._world.offer(node, event)

@@ -11,7 +11,7 @@ from typing import cast
 
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.state.elections import Elections
-from capsize.nemesis.trigger import ANY, BecomesLeader, Poll, Seen, StepsDone, Trigger
+from capsize.nemesis.trigger import StepsDone, Trigger
 from capsize.simulator.world import World
 from capsize.trace.events import NodeState
 from capsize.waiter import Waiter
@@ -71,11 +71,7 @@ class Triggers:
         on_timeout: Callable[[], object] = lambda: None,
     ) -> None:
         """Call `action` when the trigger fires, or `on_timeout` if it does not fire in time."""
-        if isinstance(trigger, BecomesLeader) and not self._world.settings.exact_faults:
-            poll = _watch_any_other_leader(trigger, self._cluster)
-        else:
-            poll = trigger.watch(self._cluster, self._steps)
-        watch = Watch(poll, trigger.delay_ms / 1000, action)
+        watch = Watch(trigger.watch(self._cluster, self._steps), trigger.delay_ms / 1000, action)
         self._watches.append(watch)
 
         def expire() -> None:
@@ -102,20 +98,3 @@ class Triggers:
     def stop(self) -> None:
         """Let no trigger fire any more. Timeouts still expire."""
         self._stopped = True
-
-
-def _watch_any_other_leader(trigger: BecomesLeader, cluster: ActiveFaults) -> Poll:
-    """Watch as trials without `exact_faults` do: a deposed leader counts as new when its successor is down."""
-    before, in_term = cluster.admin.leader()
-    left = trigger.nth
-
-    def observe() -> Seen | None:
-        nonlocal before, in_term, left
-        leader, term = cluster.admin.leader()
-        is_new = leader != before or (term is not None and in_term is not None and term > in_term)
-        if leader is None or not is_new or trigger.node not in (ANY, leader):
-            return None
-        before, in_term, left = leader, term, left - 1
-        return None if left > 0 else {"leader": leader, "term": term}
-
-    return observe

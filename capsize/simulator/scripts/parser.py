@@ -85,13 +85,6 @@ class Script:
         return self.voters > 0 or any(action.verb == "members" for line in self.lines for action in line.actions)
 
     @property
-    def has_rival_candidates(self) -> bool:
-        """Whether several nodes campaign at once."""
-        return any(
-            action.verb == "campaign" and len(action.nodes) > 1 for line in self.lines for action in line.actions
-        )
-
-    @property
     def text_without_deletes(self) -> str:
         """The text for a core that does not accept `values`: a `delete` writes null, so it becomes a `write`.
 

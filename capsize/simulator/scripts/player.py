@@ -14,6 +14,7 @@ from functools import partial
 from itertools import combinations
 from typing import Any
 
+from capsize.analysis.simulation.facts import Check, Obstacle
 from capsize.simulator.checks.message_flood import Flood
 from capsize.simulator.clients import Request
 from capsize.simulator.drivers.core import About, Answer, Event
@@ -23,7 +24,7 @@ from capsize.simulator.scripts.messages import HOP_US, Router
 from capsize.simulator.scripts.nemesis import ScriptedClients, ScriptedNemesis
 from capsize.simulator.scripts.parser import REQUESTS, Action, Line, Script
 from capsize.simulator.scripts.single_faults import CUT_OFF_LINES, EARLY_MS, Decision
-from capsize.simulator.settings import ORDERED_CANDIDATES, Settings
+from capsize.simulator.settings import Settings
 from capsize.simulator.world import TICK_DELAY_US, Steps, World
 
 LINE_US = 12_000
@@ -134,6 +135,12 @@ class Scripted(Run):
                 for _ in range(line.times):
                     yield from self._play_line(line)
         self.ended_us = self.now
+
+    def _check_members(self) -> Steps:
+        if self.changes_members:  # the check would request the operator's members, and so undo the script's changes
+            self.liveness.checks |= dict.fromkeys((Check.EACH_MEMBER, Check.CATCH_UP), Obstacle.MEMBERS_CHANGED)
+        else:
+            yield from super()._check_members()
 
     def _play_line(self, line: Line) -> Steps:
         world = self.world
@@ -337,7 +344,7 @@ class Scripted(Run):
                 node for node in nodes if (node.role, node.state.term) == before[node] or node.state.term < latest
             ]
             before |= _roles(behind)
-        if len(nodes) > 1 and self.settings.revision >= ORDERED_CANDIDATES:
+        if len(nodes) > 1:
             # A candidate may show its new term first, and ask for votes only when it has synced its own vote.
             yield from world.until(world.now + HOP_US)
         self._router.release_collected(nodes)

@@ -132,7 +132,7 @@ def test_a_run_with_a_shortened_file_is_refused(name: str, run: Path) -> None:
         check_stored_run(run)
 
 
-def test_a_run_of_an_earlier_release_keeps_its_verdict(run: Path, capsys) -> None:
+def test_a_run_without_its_facts_keeps_its_verdict(run: Path, capsys) -> None:
     stored = json.loads((run / "verdict.json").read_text())
     (run / "simulation.json").unlink()
     assert invoke(["check", str(run), "--write"]) == 1

@@ -69,7 +69,7 @@ def refused(ago_s, words="index out of range"):
         pytest.param([refused(2), served(10, 28.05)], "unknown", id="requests of that moment"),
         pytest.param([refused(2), served(10, 29, "n2"), served(10, 31)], "unknown", id="other processes served"),
         pytest.param([refused(16, "Operation not supported"), served(10, 29)], "unknown", id="it names the error"),
-        pytest.param([refused(None), served(10, 29)], "unknown", id="an earlier release"),
+        pytest.param([refused(None), served(10, 29)], "unknown", id="no time of the refusal"),
     ],
 )
 def test_a_refused_call_excuses_no_crash_of_a_process_that_outlived_it(parts, valid):

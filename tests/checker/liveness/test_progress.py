@@ -44,7 +44,7 @@ def test_a_majority_that_serves_after_an_election_is_valid() -> None:
     assert judged(CUT, writes(NODES, 0, 5), probes(["n2", "n3"], 7, 9), writes(["n2", "n3"], 9, 30)).valid is True
 
 
-def test_a_run_of_an_earlier_release_is_not_judged() -> None:
+def test_a_history_without_limits_is_not_judged() -> None:
     history = History.from_events(sorted(CUT + stalled(), key=lambda event: event["time_ns"]))
     assert check_progress(history, NODES, ["read"]).axes == {}
 
@@ -134,7 +134,7 @@ def cut_for(stall_s: int, cut_s: int) -> Events:
         (15, 15, {"declared": False}, "unknown"),
         (15, 15, {"election_s": 3.0}, False),
     ],
-    ids=["no stall sets its own limit", "slow", "earlier release", "generous", "healed too early", "declared"],
+    ids=["no stall sets its own limit", "slow", "no limits", "generous", "healed too early", "declared"],
 )
 def test_the_limit_is_fixed_before_the_run(stall_s: int, cut_s: int, terms: dict[str, Any], valid: object) -> None:
     assert judged(cut_for(stall_s, cut_s), until_s=9 + cut_s, **terms).valid == valid

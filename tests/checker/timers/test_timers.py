@@ -274,7 +274,6 @@ class TestCoverage:
 
         assert "expire after 2 s was overdue" in lack(story())
         assert "was overdue" in lack(of_run(story()))
-        assert lack(story().line(-9, "liveness")) is None  # a run of an earlier release
         assert lack(story().line(-9, "time-check").line(60, "phase", phase="deadlines")) is None  # abandoned
         assert kinds(story()) == {2: False}
 
@@ -383,7 +382,6 @@ class TestWhatExtendsADeadline:
         for key in range(1, 11):
             story.call(key, "acquire", {"ttl": 3600}, 7, key=key)
         assert names(held(story, 11.5, 22.9)) == []
-        assert names(story.line(-9, "liveness")) == ["late-timer"]  # as the earlier release has decided
         assert names(held(of_run(story), 23.1)) == ["late-timer"]
 
     def test_a_skip_that_no_trial_has_proved(self):
@@ -468,20 +466,6 @@ class TestLostCommand:
 
         lost = Story().leader(-9, "n1").call(0, "acquire", {"ttl": 2}, is_lost=True)
         assert names(gone(lost, 5).call(5.1, "count", result=1), Counting) == []
-
-
-@pytest.mark.parametrize(
-    "story",
-    [
-        held(refuse(acquired(), "n2", 3), 5),
-        held(acquired().line(-9, "copy-lacks", differences=["no sysctls"]), 5),
-        gone(acquired(3600).fault(1, 2, "clock-skew"), 5),
-        TestLostCommand().story(),
-    ],
-)
-def test_a_valid_run_of_an_earlier_release_stays_valid(story):
-    assert names(story) != []
-    assert names(story.line(-9, "liveness")) == []
 
 
 def test_an_increasing_id_may_have_leading_zeros():

@@ -150,12 +150,10 @@ def test_a_usage_error_is_explained_in_one_line(
 
 
 @pytest.mark.slow
-def test_a_trial_of_the_earlier_simulator_is_repeated_without_the_faults_that_are_gone(
-    capsys: pytest.CaptureFixture[str], tmp_path: Path
-) -> None:
+def test_a_migrated_trial_still_shows_its_bug(capsys: pytest.CaptureFixture[str], tmp_path: Path) -> None:
     steps = [
         {"at_s": 1, "duration_s": 1, "fault": {"fault": "partition", "target": "leader", "shape": "isolate"}},
-        {"at_s": 3, "duration_s": 1, "fault": {"fault": "crash-loop", "target": "one"}},
+        {"at_s": 3, "duration_s": 1, "fault": {"fault": "wipe-rejoin", "target": "one"}},
     ]
     options = {
         "nodes": 3, "calms": [4500], "spares": 2, "clients": 2, "operations": 100, "workload": "kv",
@@ -165,7 +163,6 @@ def test_a_trial_of_the_earlier_simulator_is_repeated_without_the_faults_that_ar
     path.write_text(json.dumps(Trial(7, options, parse(json.dumps({"steps": steps}), where="test")).to_json()))
     assert invoke(["simulate", "--trial", str(path), "--mutant", "read.leader_local"]) == 1
     output = capsys.readouterr()
-    assert re.search(r"earlier simulator.*without crash-loop", output.err)
     assert "I19" in output.out
 
 

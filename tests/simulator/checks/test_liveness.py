@@ -20,7 +20,7 @@ from capsize.simulator.run import Run
 from capsize.simulator.settings import Load, Settings
 
 CORE = {"pre_vote": True, "check_quorum": True, "snapshot_every": 10}
-BASE = Settings(seed=1, nodes=5, time_limit_s=2.0, load=Load(clients=10, rate=60), converges=True)
+BASE = Settings(seed=1, nodes=5, time_limit_s=2.0, load=Load(clients=10, rate=60))
 
 
 @pytest.fixture(autouse=True)
@@ -47,7 +47,7 @@ STALLS = [
     ("stall.forwarding_ends", {"schedule": killing("leader"), "network_ms": (20.0, 30.0)}, "node-stalled"),
     (
         "stall.forwarding_ends",
-        {"schedule": killing("leader"), "network_ms": (20.0, 30.0), "waits_for_checks": True},
+        {"schedule": killing("leader"), "network_ms": (20.0, 30.0)},
         "node-stalled",
     ),
     ("stall.no_snapshot_sent", {"schedule": killing("follower"), "load": Load(1, 60)}, "replica-left-behind"),
@@ -68,25 +68,16 @@ NEW_MEMBERS = {"voters": 3, "minority": "down", "spare": True}
 
 @pytest.mark.slow
 def test_a_majority_of_new_members_must_serve_too() -> None:
-    verdict = judged("stall.waits_for_slowest", **NEW_MEMBERS, waits_for_checks=True)
+    verdict = judged("stall.waits_for_slowest", **NEW_MEMBERS)
     assert [anomaly.name for anomaly in verdict.anomalies] == ["majority-stalled"]
-    sound = judged("", **NEW_MEMBERS, waits_for_checks=True)
+    sound = judged("", **NEW_MEMBERS)
     assert (sound.valid, set(sound.figures["checks"]["skipped"].values())) == (True, {"no-election-timeout"})
     assert {"majority-alone", "lost-leader", "each-member", "catch-up"} <= set(sound.figures["checks"]["judged"])
-
-
-def test_an_earlier_trial_that_changes_members_says_what_it_skips() -> None:
-    skipped = judged("", **NEW_MEMBERS).figures["checks"]["skipped"]
-    assert skipped == {"majority-alone": "members-changed", "lost-leader": "members-changed"}
 
 
 def test_the_nodes_that_are_lost_leave_a_majority_of_the_voters() -> None:
     core, seed = {**CORE, "quirk": "members.learners"}, 4  # two of the three voters come first in its random order
     assert judged("", core, seed=seed, minority="down", time_limit_s=1.0, load=Load(5, 30)).valid is True
-
-
-def test_a_trial_of_an_earlier_release_asks_for_none_of_this() -> None:
-    assert judged("stall.no_snapshot_sent", **STALLS[-1][1], converges=False).valid is True
 
 
 @pytest.mark.slow

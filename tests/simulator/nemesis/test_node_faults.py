@@ -45,9 +45,9 @@ def step(at_s, duration_s, fault, target="n1", **fields):
     return {"at_s": at_s, "duration_s": duration_s, "fault": {"fault": fault, "target": target, **fields}}
 
 
-def simulate(*steps, exact_faults=True):
+def simulate(*steps):
     core, schedule = Witness(), parse(json.dumps({"steps": steps}), where="test")
-    settings = Settings(1, 3, 3.0, load=Load(clients=0), schedule=schedule, exact_faults=exact_faults)
+    settings = Settings(1, 3, 3.0, load=Load(clients=0), schedule=schedule)
 
     def start(handle):
         core.run = Run(settings, core.about, handle=handle)
@@ -70,10 +70,9 @@ def first_after_the_start(core, word):
         ("pause-disk", "pause-disk", "synced"),
     ],
 )
-def test_a_short_fault_leaves_a_long_one_in_force_except_in_old_trials(long, short, word):
+def test_a_short_fault_leaves_a_long_one_in_force(long, short, word):
     steps = step(0.5, 2, long), step(0.8, 0.2, short)
     assert first_after_the_start(simulate(*steps), word) == pytest.approx(LONG_ENDS_S, abs=0.1)
-    assert first_after_the_start(simulate(*steps, exact_faults=False), word) == pytest.approx(1.0, abs=0.1)
 
 
 def test_a_node_that_stopped_by_itself_does_not_boot_while_a_kill_holds_it():

@@ -111,12 +111,17 @@ def true_page(tmp_path_factory: pytest.TempPathFactory) -> str:
         (r"its commit index is ", "its commit index is 1"),
         (r"receives from n\d", "receives from n9"),
         (r'(--track:4"><time><a class="jump" href="#at-)', r"\g<1>9"),
-        (r">#\d+</a></p>", ">#1</a></p>"),
     ],
 )
 def test_a_false_role_fact_or_place_is_noticed(said: str, instead: str, true_page: str) -> None:
     page = re.sub(said, instead, true_page)
     assert untrue(page, run_of("log.no_prev_check")) != []
+
+
+@pytest.mark.slow
+def test_a_false_operation_is_noticed(tmp_path: Path) -> None:
+    page = re.sub(r">#\d+</a>", ">#1</a>", page_of("read.follower_local", tmp_path))
+    assert untrue(page, run_of("read.follower_local")) != []
 
 
 def test_only_the_side_without_a_majority_counts_as_cut_off() -> None:
