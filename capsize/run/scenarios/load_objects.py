@@ -61,7 +61,8 @@ class LoadObjects(Objects):
         return (self[:1] for _ in self.keys)
 
     def __getitem__(self, part: int | slice) -> Objects:
-        return LoadObjects(self._session, self._load, self._tally, len(self.keys[part]) or 1)
+        count = len(self.keys[part]) if isinstance(part, slice) else 1
+        return LoadObjects(self._session, self._load, self._tally, count or 1)
 
     def fill(self, via: Via = None) -> Objects:
         self._session.require(self.change(via, times=FILL), "no command succeeded")
