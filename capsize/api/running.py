@@ -39,7 +39,7 @@ def run(
 ) -> Run:
     """Test real clusters, like `capsize run`. All are removed before this returns or raises.
 
-    `select` is `-k`, and `at_least` is `--for`, in seconds.
+    `at_least` is `--for`, in seconds.
     """
     from capsize.suite.selection import Selection
 

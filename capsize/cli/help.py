@@ -89,7 +89,7 @@ GROUPS: Mapping[str, str] = {
     "What to test": "--system --bin --core --opt --then --mutant --versions --option",
     "How to read": "--format --field --word --read",
     "What to check": "--model --level --checker --budget --twice --only",
-    "Runs": "-k --last-failed --shard --seed --for --runs --rounds --minutes --time-limit --stop-at-anomaly",
+    "Runs": "--select --last-failed --shard --seed --for --runs --rounds --minutes --time-limit --stop-at-anomaly",
     "Clients": "--workload --skip-operations --concurrency --rate --operations --timeout",
     "Faults": "--faults --skip-faults --schedule --trial --scripts --scenario --profile --mix --fault-interval "
     "--fault-duration --quiet-start --quiet-period --quorum --recovery-timeout",
@@ -100,7 +100,7 @@ GROUPS: Mapping[str, str] = {
 }
 """Heading -> its options, in the order of the help."""
 COMMON: Mapping[str, str] = {
-    "run": "--system --opt -k --last-failed --for --seed --workload --timeout --faults --backend --workers "
+    "run": "--system --opt --select --last-failed --for --seed --workload --timeout --faults --backend --workers "
     "--ignore --junit",
     "campaign": "--system --opt --seed --runs --workload --timeout --faults --nodes --backend --workers --ignore "
     "--junit",

@@ -41,7 +41,8 @@ def history(name, read):
 @pytest.mark.parametrize("name", ["run", "check", "simulate", "replay"])
 def test_a_function_takes_every_option_of_its_command(name):
     flags = {option.opts[0] for option in command_line.get_command(None, name).params if option.opts[0][0] == "-"}
-    flags = {"--time-limit" if flag == "--for" else flag for flag in flags}  # `for` is a keyword of Python
+    other = "--at-least" if name == "run" else "--time-limit"  # `for` is a keyword of Python
+    flags = {other if flag == "--for" else flag for flag in flags}
     flags -= {"--shrink", "--accept"}  # these turn `replay` into the command `shrink`
     parameters = inspect.signature(getattr(api, name)).parameters.values()
     keywords = {parameter.name for parameter in parameters if parameter.kind is parameter.KEYWORD_ONLY}

@@ -6,18 +6,14 @@ import json
 import subprocess
 import sys
 from pathlib import Path
-from types import SimpleNamespace
 
 import pytest
 
 from capsize.cli import invoke
 from capsize.cli.progress import Progress
 from capsize.cluster.backends.nodes_file import Host
-from capsize.config import RunConfig
-from capsize.errors import CapsizeError, UsageError
+from capsize.errors import UsageError
 from capsize.nemesis.schedule import parse
-from capsize.run.plan.planner import CreatedCluster, RunPlan
-from capsize.suite.campaign import execute
 
 ESCAPES = "\x1b]0;your title\x07\x1b[2J gone"
 
@@ -94,21 +90,3 @@ def test_stdout_is_the_answer_alone_whatever_is_printed_while_a_run_goes_on() ->
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, timeout=60, check=True)
     assert json.loads(done.stdout) == {}
     assert {"an adapter", "its program", "its library"} <= set(done.stderr.splitlines())
-
-
-@pytest.mark.slow
-def test_a_run_that_breaks_ends_neither_the_campaign_nor_its_record(tmp_path: Path) -> None:
-    asked: list[int] = []
-    listener = SimpleNamespace(log=str, show=str)
-
-    def no_place(made: RunPlan, label: str) -> CreatedCluster:
-        asked.append(made.config.seed)
-        raise KeyError("engine") if made.config.seed == 2 else CapsizeError("no place")
-
-    configs = [RunConfig(seed=seed, faults=()) for seed in (1, 2, 3)]
-    outcomes = list(execute(configs, tmp_path, argv=[], listener=listener, open_backend=no_place))
-    assert asked == [1, 2, 3]
-    errors = [str(outcome.error) for outcome in outcomes]
-    assert errors == ["no place", "unexpected error: KeyError: 'engine'", "no place"]
-    (record,) = (tmp_path / "campaigns").glob("*.json")
-    assert len(json.loads(record.read_text())["runs"]) == 3

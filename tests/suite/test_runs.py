@@ -143,6 +143,7 @@ def test_ignore_passes_a_known_bug_and_still_sees_a_new_one(capsize, monkeypatch
     assert (code, lines[-1].split()[-2:]) == (1, ["--anomaly", "lost-write"])
 
 
+@pytest.mark.slow
 def test_last_failed_plays_only_those_tests_with_their_seeds(capsize, monkeypatch):
     tests = ScriptedTests(monkeypatch, {"lost-tail": ["lost-write"], "new-leader": ["lost-write"]})
     capsize("run")
@@ -151,6 +152,7 @@ def test_last_failed_plays_only_those_tests_with_their_seeds(capsize, monkeypatc
     assert first.seed == second.seed
 
 
+@pytest.mark.slow
 def test_the_shards_together_have_each_test_once(capsize, monkeypatch):
     ScriptedTests(monkeypatch)
     shards = [name for shard in ("1/3", "2/3", "3/3") for name in results(capsize(f"run --shard {shard} --json")[1])]
@@ -172,8 +174,9 @@ def test_one_valid_test_after_a_failure_with_the_same_seed_points_to_that_schedu
     assert "--schedule" not in capsize("run --faults partition --seed 7")[1][-1]
 
 
-def test_a_campaign_has_one_verdict_and_goes_on_after_a_run_that_cannot_start(capsize, monkeypatch):
-    ScriptedTests(monkeypatch, {"kill": [NotReady("n1 exited"), "lost-write"]})
+@pytest.mark.parametrize("error", [NotReady("n1 exited"), KeyError("engine")])
+def test_a_campaign_has_one_verdict_and_goes_on_after_a_run_that_cannot_start(capsize, monkeypatch, error):
+    ScriptedTests(monkeypatch, {"kill": [error, "lost-write"]})
     code, lines = capsize("campaign --faults kill --faults partition --runs 2 --junit junit.xml")
     assert code == 1
     assert any(line.startswith("INVALID  campaign · 3 of 4 runs") for line in lines)

@@ -19,8 +19,8 @@ from capsize.config import RunConfig
 @options.program
 @options.of(RunConfig)
 @click.option(
+    "--select",
     "-k",
-    "select",
     multiple=True,
     metavar="NAME",
     help="Play only this test, or those whose names contain this; repeatable.",

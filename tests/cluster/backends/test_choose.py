@@ -19,7 +19,7 @@ from capsize.cluster.backends.run_manifest import run_manifests
 from capsize.config import RunConfig
 from capsize.errors import BackendError, UsageError
 from capsize.run.plan.planner import create_cluster, plan_run
-from capsize.suite.campaign import where
+from capsize.suite.preparation import Preparation
 
 NOWHERE = "unix:///nowhere/docker.sock"
 VERSION = {"Version": "28.3.0", "ApiVersion": "1.51", "MinAPIVersion": "1.24", "Os": "linux", "Arch": "amd64"}
@@ -177,6 +177,14 @@ def test_an_engine_that_cannot_make_nodes_is_replaced_unless_it_was_asked_for_by
         create_cluster(plan_run(RunConfig(seed=1, nodes=1, system="raft", faults=(), backend="docker")), "test-instead")
     assert list((tmp_path / "capsize").iterdir()) == []
     assert "test-instead" not in [manifest.label for manifest in run_manifests()]
+
+
+def where(configs: list[RunConfig]) -> str:
+    lines: list[str] = []
+    preparation = Preparation(lines.append)
+    for config in configs:
+        preparation.listing(config)
+    return lines[-1].removeprefix("backend").strip()
 
 
 def test_a_pull_that_fails_during_its_download_keeps_its_reason(

@@ -220,11 +220,11 @@ def test_both_commands_hand_the_option_on(command: str, monkeypatch: pytest.Monk
 
 
 @pytest.mark.parametrize(
-    ("settings", "stops"),
-    [({}, True), ({"time_limit_s": 60}, False), ({"faults": ("kill",)}, False), ({"ignores_anomalies": True}, False)],
+    ("is_chosen", "ignores", "stops"), [(True, False, True), (False, False, False), (True, True, False)]
 )
-def test_a_run_stops_unasked_only_if_its_length_is_left_open(settings, stops) -> None:
-    assert load_phase.LoadPhase(Mock(config=RunConfig(seed=7, **settings)), Mock())._stops_at_anomaly() is stops
+def test_only_a_test_of_a_default_run_stops_unasked(is_chosen, ignores, stops) -> None:
+    session = Mock(config=RunConfig(seed=7, ignores_anomalies=ignores), **{"plan.setup.is_chosen": is_chosen})
+    assert load_phase.LoadPhase(session, Mock())._stops_at_anomaly() is stops
 
 
 @pytest.mark.parametrize("is_explained", [False, True])

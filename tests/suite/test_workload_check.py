@@ -7,10 +7,10 @@ from dataclasses import replace
 import pytest
 from fake_cluster import FakeClient, World, cluster_of
 
-from capsize.campaign import matrix
 from capsize.config import RunConfig
 from capsize.history.operation import Invocation, Value
 from capsize.run.plan.planner import CreatedCluster
+from capsize.suite import campaign
 from capsize.suite.workload_check import NEEDS_CREATE, find_unusable
 
 CONFIG = RunConfig(seed=1, system="fake_cluster:FakeSystem", nodes=3)
@@ -57,9 +57,9 @@ def test_a_workload_that_crashes_a_node_stays(monkeypatch: pytest.MonkeyPatch) -
 
 
 def test_a_campaign_keeps_the_faults_of_a_run_whose_workload_cannot_work(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(matrix, "find_unusable", lambda *_: {"lock": "why"})
-    planned = matrix.matrix(CONFIG, systems=[CONFIG.system], workloads=["register"], faults=[CONFIG.faults], runs=3)
+    monkeypatch.setattr(campaign, "find_unusable", lambda *_: {"lock": "why"})
+    planned = campaign.matrix(CONFIG, systems=[CONFIG.system], workloads=["register"], faults=[CONFIG.faults], runs=3)
     lines: list[str] = []
-    *_, third = matrix.replace_unusable_workloads(planned, CONFIG, lines.append)
+    *_, third = campaign.replace_unusable_workloads(planned, CONFIG, lines.append)
     assert (planned[2].workload, third.workload, third.faults) == ("lock", "register", planned[2].faults)
     assert lines == ["left out  lock: why"]
