@@ -86,6 +86,8 @@ class ClusterControl:
         """The nodes that the liveness check has waited for in vain."""
         self.elections_s: list[float] = []
         """How long the elections took that the session has waited for."""
+        self.is_brief = False
+        """Whether the scenario needs only a few commands for each object."""
         self._scenario: Recording | None = None
         self._lacking: list[str] = []
         self._within: int | None = None
@@ -296,6 +298,8 @@ class ClusterControl:
         self.blocks.check(is_over=False)
 
         def pause_s() -> float:
+            if any("shape" in fault.step.needs for fault in self.nemesis.active):
+                return POLL_S  # a scenario delays messages in order to act before they arrive
             return min(MAX_POLL_S, max(POLL_S, POLL_SHARE * (self.waiter.now_s() - began_s)))
 
         result = self.waiter.result_of(condition, end_s - self.waiter.now_s(), reason, every_s=pause_s)

@@ -6,6 +6,7 @@ import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import Future
 from functools import partial
+from itertools import islice
 
 from capsize.cluster.client import in_background
 from capsize.cluster.request_ids import NEEDS_REQUEST_IDS
@@ -16,6 +17,9 @@ from capsize.run.plan.scenarios import OBJECTS_AT_ONCE
 from capsize.run.scenarios.answers import Answers
 from capsize.run.scenarios.control import ClusterControl, Nodes
 from capsize.workloads.framework.objects import ObjectSource
+
+BRIEF_FILL = 1
+"""How many random commands an object gets in a brief scenario, before one that adds to it."""
 
 Via = Nodes | None
 """The node that gets the requests; None for the leader, or any node that serves."""
@@ -40,8 +44,13 @@ class Objects:
 
     def fill(self, via: Via = None) -> Objects:
         """Send 5 varied commands to each object, or up to 30 for a class, and return the objects."""
-        self._session.require(self._each(self._source.filling, via, is_new=True), "no command succeeded")
+        filling = self._brief_filling if self._session.is_brief else self._source.filling
+        self._session.require(self._each(filling, via, is_new=True), "no command succeeded")
         return self
+
+    def _brief_filling(self, key: int) -> Iterator[Invocation]:
+        yield from islice(self._source.filling(key), BRIEF_FILL)
+        yield from self._source.addition(key)
 
     def change(self, via: Via = None, *, times: int = 1, rare: bool = False) -> int:
         """Change each object. A class's commands take turns, whatever their weights; with `rare`, the rarest half."""

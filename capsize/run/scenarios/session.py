@@ -46,7 +46,7 @@ from capsize.run.scenarios.objects import Objects
 from capsize.run.scenarios.recorded_client import RecordedClient
 from capsize.run.scenarios.recorded_hooks import with_recorded_hooks
 from capsize.run.scenarios.recording import Recording
-from capsize.run.scenarios.requests import OBJECTS, Requests
+from capsize.run.scenarios.requests import OBJECTS, Requests, is_brief
 from capsize.seed import stream
 from capsize.waiter import Waiter
 
@@ -122,6 +122,7 @@ class Session(ClusterControl):
         self._calls_beside = CallsBeside()
         self._scenario, self._within, self.waiter, self._kind = scenario, number, waiter, kind
         self._lacking, self._known_points, self._hit_points = [], [], []
+        self.is_brief = kind is not None and is_brief(kind)
         self.nemesis = ManualNemesis(self.run, number, waiter, record, None if kind is None else self._why_forbidden)
         self.sender = replace(self.sender, waiter=waiter)
         if scenario is not None:

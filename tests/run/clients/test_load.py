@@ -263,6 +263,18 @@ def test_a_workload_that_breaks_ends_the_load_with_its_own_words(tmp_path: Path)
     assert str(load.failure) == "the workload finite broke: KeyError: 'nothing comes to mind'"
 
 
+def test_with_one_client_per_node_the_others_begin_when_the_load_is_resumed(tmp_path):
+    connected = []
+    load = load_of(tmp_path, Finite(1, 3), lambda node, process: connected.append(process) or Scripted(None, Reply(1)))
+    load.start(one_per_node=True)
+    assert wait_until(lambda: load.has_written, 60)
+    load.pause()
+    assert connected == [0]
+    load.resume()
+    assert wait_until(lambda: {0, 1, 2} <= {*connected}, 60)
+    load.stop()
+
+
 @pytest.mark.parametrize("interrupt", [Load.pause, Load.end])
 @pytest.mark.parametrize(("skipped", "following"), [("", "release"), ("release", "acquire")])
 def test_a_lock_is_released_although_the_load_pauses_or_ends(tmp_path, interrupt, skipped, following):

@@ -10,8 +10,10 @@ from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.client import GuardedClient
 from capsize.cluster.protocols.json_lines import ProgramClient
 from capsize.cluster.protocols.program_pool import PooledClient, ProgramPool
+from capsize.config import RunConfig
 from capsize.history.operation import Invocation
-from capsize.run.clients.warm_up import warm_up_programs
+from capsize.run.clients.warm_up import needs_load, warm_up_programs
+from capsize.run.plan.planner import plan_run
 
 PROGRAM = """
 import json, sys
@@ -80,3 +82,11 @@ def test_a_program_that_does_not_start_ends_the_warm_up_but_not_the_run(monkeypa
     make_client = Mock(return_value=PooledClient(ProgramPool(), ProgramClient(["no-such-client-program"])))
     warm_up(make_client)
     assert make_client.call_count == 1
+
+
+@pytest.mark.parametrize(
+    ("faults", "workload", "is_needed"),
+    [(("restart",), "register", False), (("restart",), "lock", True), (("restart", "kill"), "register", True)],
+)
+def test_only_scenarios_with_objects_do_without_the_load(faults, workload, is_needed):
+    assert needs_load(plan_run(RunConfig(seed=1, faults=faults, workload=workload))) is is_needed

@@ -5,16 +5,19 @@ from unittest.mock import MagicMock
 import pytest
 
 from capsize.config import RunConfig
+from capsize.nemesis.scenario import SCENARIOS
 from capsize.run.clients.lanes import Answer
 from capsize.run.plan.planner import plan_run
 from capsize.run.scenarios.objects import Objects
+from capsize.run.scenarios.requests import is_brief
 from capsize.workloads.framework.objects import source_of
 
 
 @pytest.mark.parametrize("is_stale", [False, True])
 def test_only_a_query_that_seems_wrong_is_repeated(is_stale):
     """It is repeated after one more commit, before a command overwrites its key."""
-    source, session, sent, values = source_of(plan_run(RunConfig(seed=1, faults=())).workload), MagicMock(), [], []
+    source, session = source_of(plan_run(RunConfig(seed=1, faults=())).workload), MagicMock(is_brief=False)
+    sent, values = [], []
 
     def send(op, via):
         sent.append(op.f)
@@ -42,3 +45,15 @@ def test_commands_that_were_chosen_earlier_are_submitted_unchanged():
     objects.submit("n1", outdated)
     assert [op.key for op in outdated] == objects.keys
     assert [call.args for call in session.send.call_args_list] == [(op, "n1") for op in outdated]
+
+
+@pytest.mark.parametrize(
+    ("scenario", "fewest", "most"),
+    [("new-leader", 2, 3), ("no-fault", 5, 5), ("restart", 5, 5), ("installed-snapshot", 5, 5), ("second-term", 5, 5)],
+)
+def test_only_a_scenario_of_elections_fills_its_objects_briefly(scenario, fewest, most):
+    source = source_of(plan_run(RunConfig(seed=1, faults=())).workload)
+    session = MagicMock(is_brief=is_brief(SCENARIOS[scenario]))
+    session.send.return_value = MagicMock(Answer, outcome="ok", result=None)
+    Objects(session, source, source.new_keys(1), MagicMock()).fill()
+    assert fewest <= session.send.call_count <= most

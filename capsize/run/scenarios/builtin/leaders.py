@@ -25,16 +25,16 @@ The second try halves the delay, because votes are delayed too and may arrive af
 def new_leader(session: Session) -> None:
     """Elect and query a node that has acknowledged entries, but does not know yet that they are committed."""
     delay_ms = 1000 * NEWS_ELECTIONS * session.election_s() / session.tries
-    objects = session.objects().fill()
-    node, last = session.follower(), objects[:4]
+    objects = session.objects(4).fill()
+    node = session.follower()
     session.caught_up()
     behind, away = session.sides(node)
     with session.delay(node, delay_ms) if session.can("shape") else contextlib.nullcontext(), session.cut(behind, away):
-        acknowledged = last.add(away[0])
+        acknowledged = objects.add(away[0])
         with session.cut(node, away):
             new = session.elected(node, without=away, is_delayed=True)
             session.require(new is node and acknowledged, f"{node.name} did not follow {away[0].name} as the leader")
-            answers = session.beside(lambda: last.query(node))
+            answers = session.beside(lambda: objects.query(node))
             with session.hold(behind, "before sync **", ANSWER_S, required=False):  # heartbeats go on; nothing commits
                 session.reached(node, "was elected right after its last entries had been acknowledged")
                 answers.result()
