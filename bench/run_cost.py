@@ -1,15 +1,15 @@
-"""Measure the CPU time that capsize needs for a whole default run, beside another release.
+"""Measure the wall time and the CPU time of a default run, beside another release.
 
-    python bench/run_cost.py OTHER/bin/python --figures FILE
+    python bench/run_cost.py OTHER/bin/python --system hashikv --figures FILE
+    python bench/run_cost.py OTHER/bin/python --system etcd --figures FILE --backend docker --workers 1
 
-Both releases make the default run of a planted server without its bugs, one after the other. capsize's share is that of
-all its Python processes.
+Both releases make the default run of a server without bugs, one after the other. This one plays only the scenarios that
+the other one has. The CPU time is that of the whole machine, so it includes the servers and their containers.
 """
 
 from __future__ import annotations
 
 import argparse
-import contextlib
 import json
 import os
 import subprocess
@@ -19,89 +19,64 @@ import time
 from pathlib import Path
 from typing import Any
 
-import psutil
 from other_load import OtherLoad, add_row
-from own_server import NO_BUG, WITH_CLASS, default_runs
+from sound_systems import SYSTEMS
 
+from capsize.machine import Machine
+from capsize.nemesis.scenario import SCENARIOS
 from capsize.run.origin.provenance import commit
 
-SAMPLE_S = 0.5
-LIMIT_S = 900
-PARTS = {
-    "capsize run": "controller",
-    "agent.server": "agents",
-    "disk.mount": "disks",
-    "network.proxy": "proxy",
-    "client.py": "clients",
-}
-"""A text in the command of a process, and the part that it belongs to."""
+LIMIT_S = 1200
 
 
-def part_of(process: psutil.Process) -> str:
-    """Return which part of capsize a Python process is."""
-    command = " ".join(process.cmdline())
-    return next((part for text, part in PARTS.items() if text in command), "other")
+def ask(python: str, *words: str) -> dict[str, Any]:
+    """Return the JSON answer of a command."""
+    argv = [python, "-P", "-m", "capsize", *words, "--json"]
+    return json.loads(subprocess.run(argv, stdout=subprocess.PIPE, timeout=LIMIT_S, check=False).stdout)
 
 
-def command_of(python: str, server: str, store: Path) -> list[str]:
-    """Return the command of the default run."""
-    (config,) = default_runs(server, NO_BUG, [1])
-    argv = [python, "-P", "-m", "capsize", "run", "--json", "--quiet", "--system", config.system, "--nodes=3"]
-    return [*argv, "--backend=local", "--seed=1", f"--store={store}"]
-
-
-def measure(argv: list[str]) -> dict[str, Any]:
-    """Make one run, and return its verdict, its time and its CPU time."""
-    used_s: dict[psutil.Process, float] = {}
-    parts: dict[psutil.Process, str] = {}
-    with tempfile.TemporaryFile() as output, subprocess.Popen(argv, stdout=output) as run:
-        began_s, controller = time.monotonic(), psutil.Process(run.pid)
-        while run.poll() is None and time.monotonic() - began_s < LIMIT_S:
-            with contextlib.suppress(psutil.Error):
-                for process in [controller, *controller.children(recursive=True)]:
-                    with contextlib.suppress(psutil.Error):
-                        if process.name().startswith("python"):
-                            parts[process] = parts.get(process) or part_of(process)
-                            used_s[process] = sum(process.cpu_times()[:2])
-            time.sleep(SAMPLE_S)
-        run.terminate()
-        run.wait()
-        seconds = time.monotonic() - began_s
-        output.seek(0)
-        answer = json.load(output)
-    operations, cpu_s = answer["figures"]["health"]["operations"], sum(used_s.values())
-    parts_s = {part: sum(used_s[each] for each in used_s if parts[each] == part) for part in sorted({*parts.values()})}
+def measure(python: str, *words: str) -> dict[str, Any]:
+    """Make one run, and return its verdict, its times, and how many scenarios it reached and left."""
+    machine = Machine()
+    began_s, busy_s = time.monotonic(), machine.busy_s()
+    answer = ask(python, *words)
+    scenarios = answer["figures"]["scenarios"]
     return {
         "valid": answer["valid"],
-        "seconds": round(seconds, 1),
-        "operations": operations,
-        "cpu_s": round(cpu_s, 1),
-        "parts_s": {part: round(seconds, 1) for part, seconds in parts_s.items()},
+        "seconds": round(time.monotonic() - began_s, 1),
+        "cpu_s": round(machine.busy_s() - busy_s, 1),
+        "reached": len(scenarios["reached"]),
+        "left": len(scenarios["left"]),
     }
 
 
 def main() -> int:
-    """Measure both releases, record the figures, and print their ratio."""
+    """Measure both releases, record the figures, and print their ratios."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("python", help="the Python that has the other release")
-    parser.add_argument("--server", choices=WITH_CLASS, default="brook")
+    parser.add_argument("--system", choices=SYSTEMS, default="hashikv")
+    parser.add_argument("--backend", default="local")
+    parser.add_argument("--workers", nargs="+", default=["auto"], help="this release makes one run with each")
     parser.add_argument("--figures", type=Path, required=True, metavar="FILE")
     parser.add_argument("--store", type=Path, help="keep the runs in this folder")
     asked = parser.parse_args()
+    os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
+    known = {each["name"] for each in ask(asked.python, "list", "scenarios", "--backend=local")["scenarios"]}
+    newer = f"--skip-faults={','.join(name for name in SCENARIOS if name not in known)}"
     with tempfile.TemporaryDirectory(prefix="capsize-cost-") as folder:
-        os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
-        os.environ.setdefault("PYTHONPYCACHEPREFIX", f"{folder}/bytecode")
-        pythons = {"other": asked.python, "this": sys.executable}
-        store = asked.store or Path(folder)
-        commands = [command_of(python, asked.server, store / name) for name, python in pythons.items()]
-        for argv in commands:  # a first run also builds the server, and compiles capsize
-            subprocess.run([*argv, "--faults=none", "--time-limit=1"], capture_output=True, check=False)
+        run = ["run", "--quiet", f"--system={SYSTEMS[asked.system].system}", f"--backend={asked.backend}", "--seed=1"]
+        run.append(f"--store={asked.store or folder}")
+        for python in (asked.python, sys.executable):  # a first run also builds the server, and compiles capsize
+            ask(python, *run, "--faults=none", "--time-limit=1")
         with OtherLoad() as load:
-            other, this = map(measure, commands)
-            ratio = round(this["cpu_s"] / other["cpu_s"], 2)
-            row = load.stamp({"server": asked.server, "other": other, "this": this, "ratio": ratio, "commit": commit()})
-    add_row(asked.figures, row)
-    print(json.dumps(row))
+            other = measure(asked.python, *run)
+            for workers in asked.workers:
+                this = measure(sys.executable, *run, newer, f"--workers={workers}")
+                ratios = {key: round(this[key] / other[key], 2) for key in ("seconds", "cpu_s")}
+                row = {"system": asked.system, "backend": asked.backend, "workers": workers, "commit": commit()}
+                row = load.stamp({**row, "other": other, "this": this, "ratios": ratios})
+                add_row(asked.figures, row)
+                print(json.dumps(row))
     return 0
 
 

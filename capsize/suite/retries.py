@@ -78,7 +78,8 @@ class Retries:
             self._confirmed.add(kind)
         if job.is_alone or kind in self._confirmed:
             return played
-        return Try(job.task, replace(test, config=config), job.number + 1, is_alone=True, earlier=played)
+        once = replace(test, config=config, setup=replace(test.setup, tries=1))  # all other workers wait for it
+        return Try(job.task, once, job.number + 1, is_alone=True, earlier=played)
 
     def unconfirmed(self, played: Played) -> Played:
         """Return what counts of a result that no test has confirmed. A stall is then neither a failure nor a pass."""

@@ -55,6 +55,8 @@ class Setup:
     last_checks: frozenset[LastCheck] = frozenset(LastCheck)
     share: tuple[int, int] = (0, 1)
     """`Session.share`."""
+    tries: int = 2
+    """How often each scenario may try to reach its state on this cluster."""
     traits: Traits = Traits()
     limit_s: float | None = None
     """After this time it ends as after Ctrl-C."""

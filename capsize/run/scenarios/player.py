@@ -31,7 +31,6 @@ from capsize.waiter import Waiter
 
 log = logging.getLogger(__name__)
 
-TRIES = 2
 NO_TIME, ENDED = "no time was left", "the run ended first"
 END_S = 10.0
 """How long a scenario may take to notice that the run ends."""
@@ -138,7 +137,14 @@ class ScenarioPlayer:
             kind = type(step.fault)
             self._session.rng = stream(self._run.plan.schedule.seed, "scenario", step.kind, step.nth)
             self._choose_subject(step)
-            self._play(recording, number, function_of(kind), step.duration_s or MAX_PLAY_S, tries=TRIES, kind=kind)
+            self._play(
+                recording,
+                number,
+                function_of(kind),
+                step.duration_s or MAX_PLAY_S,
+                tries=self._run.plan.setup.tries,
+                kind=kind,
+            )
             if has_anomaly():
                 self._waiter.cancel()
 
