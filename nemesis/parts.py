@@ -42,6 +42,7 @@ PARTS: Mapping[str, Mapping[str, PartValue]] = {
     "away": {
         "cut": PartValue("was cut off", ("partition",)),
         "deaf": PartValue("could send but not receive", ("partition", "one-way")),
+        "open-change": PartValue("was cut off with an open change of members", ("partition", "remove-member")),
         "killed": PartValue("was killed", ("kill",)),
         "removed": PartValue("was removed from the members", ("remove-member",)),
         "paused": PartValue("was paused with open links", ("pause-process",)),
@@ -79,6 +80,8 @@ PARTS: Mapping[str, Mapping[str, PartValue]] = {
 }
 """In the order of a name. The first value of each part is its simplest."""
 
+CUT_OFF = ("cut", "open-change")
+"""The last entries of a leader that is away in one of these ways are overwritten."""
 STAYS_IN_STEP = ("slow-sync", "slow-apply", "late")
 """A node that is away in one of these ways still gets every entry, only later."""
 
@@ -136,7 +139,7 @@ class Combination(NamedTuple):
         """True if it needs snapshots, False if one would replace the tail that it is about, and otherwise None."""
         if self.meanwhile == "snapshot":
             return True
-        return False if self.who == "leader" and self.away == "cut" else None
+        return False if self.who == "leader" and self.away in CUT_OFF else None
 
     def says(self) -> str:
         """Return its description.
@@ -150,7 +153,9 @@ class Combination(NamedTuple):
 
     def why_unfair(self) -> str | None:
         """Return why a sound server could fail this combination, or why it could never be reached; None if neither."""
-        if self.away == "removed" and self.meanwhile == "members":
+        if self.away == "open-change" and self.who != "leader":
+            return "only a leader begins a change of members"
+        if self.away in ("removed", "open-change") and self.meanwhile == "members":
             return "Raft changes one member at a time"
         if self.away == "removed" and self.back != "plain":
             return "a removed node may return with an empty disk, and need not survive a fault before it has joined"

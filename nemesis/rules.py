@@ -307,21 +307,43 @@ RULES: tuple[Rule, ...] = (
         "members",
         "A leader begins a change of members only after it has committed the last one, and an entry of its term.",
         "thesis §4.1, and its erratum",
-        (),
+        ("members:overwritten", "members:new-leader"),
         (
-            Uncaught("member.concurrent_changes"),
-            Uncaught("member.no_noop_first"),
+            Caught("member.concurrent_changes", "members:overwritten"),
+            Caught("member.no_noop_first", "members:new-leader"),
         ),
     ),
     Rule(
         "latest-configuration",
         "members",
         "A node uses the latest configuration in its log, and forgets one whose entry it deletes.",
-        "thesis §4.1, §5.1",
-        ("follower/removed/election/few/plain/leads",),
+        "thesis §4.1",
+        ("members:overwritten", "join:replay", "follower/removed/election/few/plain/leads"),
         (
-            Uncaught("member.no_rollback"),
-            Uncaught("member.snapshot_uncommitted"),
+            Caught("member.no_rollback", "members:overwritten"),
+            Caught("member.log_ignored_at_restart", "join:replay"),
+        ),
+    ),
+    Rule(
+        "configuration-in-snapshot",
+        "members",
+        "A snapshot holds the configuration as of its last index, and a node that loads it uses that one.",
+        "§7",
+        ("members:snapshot", "join"),
+        (
+            Caught("member.snapshot_uncommitted", "members:snapshot"),
+            Caught("member.snapshot_ignored", "join"),
+        ),
+    ),
+    Rule(
+        "leader-leaves",
+        "members",
+        "A leader that removes itself counts for no majority, but stands for election until that change is committed.",
+        "thesis §4.2.2",
+        ("members:leader-leaves", "members:leader-restarts"),
+        (
+            Caught("member.counts_itself", "members:leader-leaves"),
+            Caught("member.removed_never_stands", "members:leader-restarts"),
         ),
     ),
     Rule(
@@ -329,10 +351,14 @@ RULES: tuple[Rule, ...] = (
         "members",
         "A new node catches up before it votes, and counts for no majority until then.",
         "thesis §4.2.1",
-        ("join",),
+        ("join:learner", "join", "join:replay"),
         (
-            Uncaught("quorum.counts_nonvoters"),
-            Uncaught("member.no_catch_up"),
+            Caught("quorum.counts_nonvoters", "join:learner"),
+            Uncaught(
+                "member.no_catch_up",
+                "It only makes a stall likelier, and sound servers add a voter at once if they are told to. "
+                "The simulator shows it.",
+            ),
         ),
     ),
     Rule(

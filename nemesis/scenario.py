@@ -107,6 +107,7 @@ NEEDS: Mapping[str, tuple[str, ...]] = {
 }
 """What the faults of scenarios need of a backend. Their classes say the same, but they are imported after this file."""
 MEMBER_HOOKS = ("members", "add_member", "remove_member")
+JOINING = ("kill", "wipe-rejoin", "remove-member", "partition")
 
 
 def _scenario(
@@ -250,12 +251,72 @@ SCENARIOS: Mapping[str, type[Scenario]] = dict(
         ),
         _scenario(
             "join",
-            "Let an empty node join, and start for the first time while there is no leader",
-            "kill",
-            "wipe-rejoin",
-            "remove-member",
-            "partition",
+            "Let an empty node start for the first time while there is no leader, and join by a snapshot",
+            *JOINING,
+            snapshots=True,
             takes_quorum=True,
+        ),
+        _scenario(
+            "join:replay",
+            "Replace a dead member by an empty node, which replays the log",
+            *JOINING,
+            snapshots=False,
+            takes_quorum=True,
+        ),
+        _scenario(
+            "join:learner",
+            "Restart a learner, and cut it off with the leader",
+            *JOINING,
+            hooks=("status", "learners"),
+            nodes=MIN_VOTERS + 1,
+        ),
+        _scenario(
+            "members:overwritten",
+            "Ask a leader that is cut off for several changes of members, and overwrite them",
+            "partition",
+            "remove-member",
+            snapshots=False,
+            about="leader",
+        ),
+        _scenario(
+            "members:snapshot",
+            "Take a snapshot during a change of members that is then overwritten, and restart",
+            "partition",
+            "remove-member",
+            "kill",
+            hooks=("status", "snapshot"),
+            snapshots=False,
+            about="leader",
+        ),
+        _scenario(
+            "members:new-leader",
+            "Ask a leader of four voters for a change before it has committed an entry",
+            "partition",
+            "shape",
+            "remove-member",
+            "kill",
+            nodes=MIN_VOTERS + 1,
+            snapshots=False,
+            takes_quorum=True,
+            about="leader",
+        ),
+        _scenario(
+            "members:leader-leaves",
+            "Let the leader of two voters remove itself, and hear no reply",
+            "partition",
+            "one-way",
+            "remove-member",
+            takes_quorum=True,
+            about="leader",
+        ),
+        _scenario(
+            "members:leader-restarts",
+            "Restart the leader of two voters when only it has the entry of its removal",
+            "partition",
+            "remove-member",
+            "kill",
+            takes_quorum=True,
+            about="leader",
         ),
         _scenario(
             "failing-disk",

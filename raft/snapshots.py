@@ -28,7 +28,7 @@ class Snapshots(Replication):
         self._under_way: list[tuple[int, Snapshot]] = []
         if self.snapshot is not None:
             self.load_snapshot(self.snapshot)
-        self._note_recovered_configurations()
+        self.note_recovered_configurations()
 
     # -- content ---------------------------------------------------------------------------------------------
     def snapshot_data(self) -> str:
@@ -54,7 +54,8 @@ class Snapshots(Replication):
         self.configurations.restart_from(index, Configuration.from_json(configuration))
         self.commit_index = self.commit_target = self.applied_index = snapshot.base.index
 
-    def _note_recovered_configurations(self) -> None:
+    def note_recovered_configurations(self) -> None:
+        """Use the configurations that the log has after the snapshot."""
         if self.log.last_index > self.log.base.index:
             self.note_configurations(list(self.log.between(self.log.base.index + 1, self.log.last_index)))
 
@@ -167,7 +168,7 @@ class Snapshots(Replication):
         self.snapshot = snapshot
         self.compact_log(snapshot.base)
         self.load_snapshot(snapshot)
-        self._note_recovered_configurations()
+        self.note_recovered_configurations()
         self.configuration_changed()
         self._under_way.append((number, snapshot))
         self.trace("snapshot_installed", x={"base": list(snapshot.base)}, h=self.machine.state_hash)

@@ -51,6 +51,8 @@ class Mutant:
     """A harmless change that must not be reported as a bug."""
     bites_with: str = ""
     """Options of `capsize run` without which a run rarely reaches the bug; "": none needed."""
+    needs_scenario: bool = False
+    """Whether only a scenario of real runs arranges the state in which the bug shows."""
 
     @property
     def component(self) -> str:
@@ -61,9 +63,10 @@ class Mutant:
 
     @property
     def needs_real_nodes(self) -> bool:
-        """Whether the simulator cannot reach the bug: it needs another workload or disk, an upgrade or a recovery."""
+        """Whether the simulator misses the bug: it needs a scenario, workload or disk, an upgrade or a recovery."""
         flags = {"--workload", "--disk", "--then"}
-        return issubclass(self.override, Recovery) or not flags.isdisjoint(self.bites_with.split())
+        has_flag = not flags.isdisjoint(self.bites_with.split())
+        return self.needs_scenario or has_flag or issubclass(self.override, Recovery)
 
 
 MUTANTS: dict[str, Mutant] = {}
@@ -71,13 +74,13 @@ C = TypeVar("C")
 
 
 def mutant(
-    name: str, deviation: str, *breaks: str, control: bool = False, bites_with: str = ""
+    name: str, deviation: str, *breaks: str, control: bool = False, bites_with: str = "", needs_scenario: bool = False
 ) -> Callable[[type[C]], type[C]]:
     """Register a class as the mutant `name`."""
 
     def register(override: type[C]) -> type[C]:
         assert name not in MUTANTS, name
-        MUTANTS[name] = Mutant(name, deviation, breaks, override, control, bites_with)
+        MUTANTS[name] = Mutant(name, deviation, breaks, override, control, bites_with, needs_scenario)
         return override
 
     return register

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from ..configuration import Configuration
 from ..core import Core
+from ..events import Snapshot
+from ..server import LEADER
 from . import mutant
 
 
@@ -62,3 +64,52 @@ class MemberSnapshotUncommitted(Core):
 class MemberNoCatchUp(Core):
     def has_caught_up(self, node: str) -> bool:
         return True
+
+
+@mutant(
+    "member.counts_itself",
+    "a leader that is removing itself counts itself when it confirms its leadership",
+    "linearizability",
+    bites_with="--faults members:leader-leaves",
+)
+class MemberCountsItself(Core):
+    def is_quorum(self, names: set[str]) -> bool:
+        voters = self.configuration.voters
+        counted = names.intersection((*voters, self.name) if self.role == LEADER else voters)
+        return len(counted) >= self.quorum_size(len(voters))
+
+
+@mutant(
+    "member.removed_never_stands",
+    "a server does not stand for election once its own removal is in its log, even if that is not committed",
+    "liveness",
+    bites_with="--faults members:leader-restarts",
+    needs_scenario=True,
+)
+class MemberRemovedNeverStands(Core):
+    def may_campaign(self) -> bool:
+        return self.name in self.configuration.voters and super().may_campaign()
+
+
+@mutant(
+    "member.log_ignored_at_restart",
+    "a restart ignores the configurations in the log",
+    "I18",
+    bites_with="--faults remove-member,kill",
+)
+class MemberLogIgnoredAtRestart(Core):
+    def note_recovered_configurations(self) -> None:
+        return
+
+
+@mutant(
+    "member.snapshot_ignored",
+    "a server that loads a snapshot keeps the configuration that it had",
+    "I18",
+    bites_with="--faults remove-member,kill --opt snapshot_every=20",
+)
+class MemberSnapshotIgnored(Core):
+    def load_snapshot(self, snapshot: Snapshot) -> None:
+        before = self.configuration
+        super().load_snapshot(snapshot)
+        self.configurations.restart_from(self.configurations.index, before)

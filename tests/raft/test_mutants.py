@@ -63,6 +63,7 @@ def test_only_these_mutants_are_spared_the_simulator_and_a_golden_trial() -> Non
         "disk.rename_unsynced",
         "snap.write_error_ignored",
         "upgrade.old_records_lose_client",
+        "member.removed_never_stands",
         "force.drops_log",
         "restore.skips_source",
     }

@@ -10,9 +10,9 @@ from capsize.run.scenarios.builtin import (
     crashes,
     disks,
     elections,
-    joins,
     leaders,
     majorities,
+    members,
     no_fault,
     resends,
     restarts,
@@ -52,7 +52,14 @@ FUNCTIONS: Mapping[str, Callable[[Session], object]] = {
     "failing-disk:write": disks.failed_write,
     "failing-disk:sync": disks.failed_sync,
     "resent-commands": resends.resent_commands,
-    "join": joins.join,
+    "join": members.join,
+    "join:replay": partial(members.join, replays=True),
+    "join:learner": members.learner,
+    "members:overwritten": members.overwritten_change,
+    "members:snapshot": members.snapshot_during_change,
+    "members:new-leader": members.change_by_new_leader,
+    "members:leader-leaves": members.leader_leaves,
+    "members:leader-restarts": members.leader_leaves_and_restarts,
 }
 
 

@@ -65,6 +65,20 @@ def cut(stage: Stage) -> Generator[None, None, None]:
 
 
 @contextlib.contextmanager
+def open_change(stage: Stage) -> Generator[None, None, None]:
+    """The leader alone logs the removal of another voter, and then its commands."""
+    session, node = stage.session, stage.node
+    stage.leaving, watch = session.rng.choice(session.others(node)), session.watch(node)
+    with session.cut(node):
+        removal = session.begin_removal(stage.leaving, via=node)
+        session.until(watch.appended, APPEND_S)
+        is_logged = watch.appended() or (watch.appended() is None and not removal.done())
+        session.require(is_logged, f"{node.name} did not log the removal of {stage.leaving.name}")
+        with _with_appended_tail(stage):
+            yield
+
+
+@contextlib.contextmanager
 def deaf(stage: Stage) -> Generator[None, None, None]:
     """A leader's entries still leave. Then it falls silent, or its heartbeats would prevent an election."""
     session, node = stage.session, stage.node
@@ -173,6 +187,7 @@ def late(stage: Stage) -> Generator[None, None, None]:
 AWAY: Mapping[str, Callable[[Stage], AbstractContextManager[None]]] = {
     "cut": cut,
     "deaf": deaf,
+    "open-change": open_change,
     "killed": killed,
     "removed": removed,
     "paused": paused,

@@ -25,6 +25,8 @@ class Stage:
     """Whether an old leader gets more commands than its successor."""
     via: Node | None = None
     """The node that gets the commands meanwhile; None for the leader."""
+    leaving: Node | None = None
+    """The voter whose removal the node has begun."""
     tail: Objects | None = None
     """The objects of the commands that waited at the node when it went away as the leader."""
     commands: list[Future[Any]] = field(default_factory=list[Future[Any]])

@@ -10,7 +10,7 @@ import contextlib
 from functools import partial
 
 from capsize.errors import Refused
-from capsize.nemesis.parts import PARTS, STAYS_IN_STEP, Combination
+from capsize.nemesis.parts import CUT_OFF, PARTS, STAYS_IN_STEP, Combination
 from capsize.run.scenarios.generated.away import AWAY
 from capsize.run.scenarios.generated.meanwhile import MEANWHILE
 from capsize.run.scenarios.generated.stage import Stage
@@ -98,7 +98,7 @@ def _play_parts(session: Session, parts: Combination, point: str | None, unfinis
         is_received = session.received_snapshot(before_return)
         event = "installed a snapshot" if is_received else "caught up after the leader's snapshot"
         session.reached(node, event, is_late=True)
-    elif parts.meanwhile != "snapshot" and stage.was_leader and parts.away == "cut":
+    elif parts.meanwhile != "snapshot" and stage.was_leader and parts.away in CUT_OFF:
         _require_overwritten(stage, watch)
     if point is None:  # for a snapshot, only those that ordinary commands do not show; it may be inside the log, though
         rare = before_return.operations(rare=True) if parts.meanwhile == "snapshot" else {}
@@ -106,6 +106,7 @@ def _play_parts(session: Session, parts: Combination, point: str | None, unfinis
     session.add_member(
         [each for each in voters if each not in session.voters()] if parts.meanwhile == "members" else ()
     )
+    session.add_member(stage.leaving or ())
     THEN[parts.then](stage)
 
 
