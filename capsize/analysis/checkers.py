@@ -79,7 +79,6 @@ def _check_health(evidence: Evidence) -> list[Verdict]:
         model=evidence.model,
         reads=evidence.reads,
         is_durable=evidence.run.get("durable") is True,
-        are_default=config.has_default_faults,
     )
     return [health.check(evidence.history, evidence.budget)]
 

@@ -19,6 +19,7 @@ from capsize.diagnosis.root_cause.consequences import DISKS
 from capsize.diagnosis.suspect_scenarios import shown_ns
 from capsize.errors import Refused
 from capsize.history import store
+from capsize.history.cluster.unused_disks import UNUSED_DISKS
 from capsize.history.health_figures import HealthFigures
 from capsize.history.json_object import JsonObject
 from capsize.history.suite_record import Result
@@ -143,7 +144,10 @@ def failure_of(verdict: Verdict, ignored: Ignored) -> Played:
 
 def _doubts_only_load(verdict: Verdict) -> bool:
     """Return whether nothing is in doubt but how much a test has sent and injected, as after a missed scenario."""
-    reads = JsonObject.of(verdict.figures.get("health")).child("final_reads")
+    health = JsonObject.of(verdict.figures.get("health"))
+    if health.get(UNUSED_DISKS):  # no test can show whether the server's data survives
+        return False
+    reads = health.child("final_reads")
     is_read = (reads.whole("answered") or 0) + (reads.whole("refused") or 0) >= (reads.whole("asked") or 0)
     is_sound = all(finding.valid is True for axis, finding in verdict.axes.items() if axis != Axis.COVERAGE)
     has_problem = PROBLEM in verdict.figures.get(scenario_results.FIGURE, {})

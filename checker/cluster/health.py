@@ -29,7 +29,7 @@ from capsize.checker.liveness.requests import KEY_PROBE, READ_PROBE, WRITE_PROBE
 from capsize.checker.models.model import Model, typed
 from capsize.history.cluster.script_lines import scripted_objects
 from capsize.history.cluster.timeline import SCENARIO, Line, RecordedFault, Timeline, names
-from capsize.history.cluster.unused_disks import found_no_disk_in_use
+from capsize.history.cluster.unused_disks import UNUSED_DISKS, found_no_disk_in_use
 from capsize.history.columns import OK, History
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import Operation, freeze
@@ -51,8 +51,7 @@ class Health:
     """The checker. `kinds`: the fault words chosen for the run; `nodes`: the nodes that had to answer final reads.
 
     `rate`: the planned operations a second, 0 if unknown. `model`: the model of the object; `reads`: its operations
-    that change nothing. `is_durable`: the adapter promises that commands reach the disks. `are_default`: capsize has
-    chosen the faults.
+    that change nothing. `is_durable`: the adapter promises that commands reach the disks.
     """
 
     kinds: Sequence[str] = ()
@@ -61,7 +60,6 @@ class Health:
     model: Model[Any] | None = None
     reads: Collection[str] = ("read", "get")
     is_durable: bool = False
-    are_default: bool = False
 
     def check(self, history: History, budget: Budget) -> Verdict:
         """Return the verdict on coverage, liveness and harness. Cost: linear in the length of the history."""
@@ -98,6 +96,8 @@ class Health:
             figures["unknown_replies"] = unknown
         if seldom := self._seldom_landed(by_kind):
             figures["seldom_landed"] = list(seldom)
+        if self._without_disks(history, timeline) is not None:
+            figures[UNUSED_DISKS] = True
         if leaderless := _failed_without_leader(history):
             figures["failed_without_leader"] = leaderless
         return Verdict("health", axes, figures=figures)
@@ -105,10 +105,11 @@ class Health:
     def _seldom_landed(self, by_kind: Mapping[str, Sequence[RecordedFault]]) -> dict[str, str]:
         """Return the kinds of faults that landed too seldom for a valid verdict, each with its reason."""
         reasons: dict[str, str] = {}
+        has_landed = any(fault.landed for faults in by_kind.values() for fault in faults)
         for kind, faults in by_kind.items():
             faults = [fault for fault in faults if fault.within is None]  # otherwise its scenario was not reached
             landed, missed = sum(fault.landed is True for fault in faults), [f for f in faults if f.landed is False]
-            if self.are_default and any(found_no_disk_in_use(each) and not self._needs_disks(each) for each in missed):
+            if has_landed and any(found_no_disk_in_use(each) and not self._needs_disks(each) for each in missed):
                 continue  # the server may keep its state in memory
             if not landed and (missed or kind in self.kinds):
                 why = "; ".join(dict.fromkeys(map(_why, faults))) or "it was never tried"

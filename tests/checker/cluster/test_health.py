@@ -487,14 +487,14 @@ def on_unused_disks(kind: str, **more: Any) -> list[Event]:
 @pytest.mark.parametrize(
     ("lines", "settings", "expected"),
     [
-        (on_unused_disks("power-loss", within=7), {"are_default": True}, "unknown"),
-        (on_unused_disks("pause-disk", within=7), {"is_durable": True, "are_default": True}, "unknown"),
+        ([*LANDED, *on_unused_disks("power-loss", within=7)], {}, "unknown"),
+        ([*LANDED, *on_unused_disks("pause-disk", within=7)], {"is_durable": True}, "unknown"),
+        ([*LANDED, *on_unused_disks("pause-disk")], {}, True),
         (on_unused_disks("pause-disk"), {}, "unknown"),
-        (on_unused_disks("pause-disk"), {"are_default": True}, True),
     ],
 )
 def test_only_a_server_that_promises_nothing_may_leave_its_disks_unused(lines, settings, expected):
-    history = History.from_events([*LOAD, *LANDED, *lines, *FINAL, *DONE])
-    finding = Health(["kill-leader"], ["n1", "n2"], **settings).check(history, Budget()).axes[Axis.COVERAGE]
+    history = History.from_events([*LOAD, *lines, *FINAL, *DONE])
+    finding = Health([], ["n1", "n2"], **settings).check(history, Budget()).axes[Axis.COVERAGE]
     assert finding.valid == expected
     assert ("{data}" in "".join(finding.because)) is (expected == "unknown")
