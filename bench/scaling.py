@@ -15,7 +15,8 @@ from pathlib import Path
 from typing import Any
 
 from capsize.campaign.batches import Groups, group_size
-from capsize.campaign.hunt.session import Hunt, Limits
+from capsize.campaign.hunt.session import Hunt
+from capsize.campaign.hunt.supply import Limits, run_hunt
 from capsize.campaign.testbeds.simulated import simulated_testbed
 from capsize.campaign.trial import TrialResult
 
@@ -59,5 +60,5 @@ def busy_share(folder: Path, workers: int, seconds: float = 30.0) -> float:
     with ThreadPoolExecutor(workers) as pool:
         stand_ins, end = StandIns(pool, 2 * workers), time.monotonic() + seconds
         with closing(Groups(stand_ins, max_size=group_size("raft"))) as groups:
-            Hunt(folder, testbed, seed=1, asked={}).run(Limits(seconds), groups)
+            run_hunt(Hunt(folder, testbed, seed=1, asked={}), Limits(seconds), groups)
     return sum(min(stop, end) - start for start, stop in stand_ins.spans if start < end) / (workers * seconds)

@@ -17,8 +17,9 @@ import pytest
 from capsize.analysis.coverage_point import CoveragePoint
 from capsize.campaign.finding.sources import read_finding
 from capsize.campaign.hunt.folder import FINDINGS, GENERATION, HUNT, HuntFolder, choose_folder, claim_folder
-from capsize.campaign.hunt.session import Hunt, Limits
+from capsize.campaign.hunt.session import Hunt
 from capsize.campaign.hunt.state import HuntState
+from capsize.campaign.hunt.supply import Limits, run_hunt
 from capsize.campaign.hunt.tried import Tried
 from capsize.campaign.testbeds.simulated import simulated_testbed
 from capsize.campaign.testbeds.testbed import Testbed
@@ -29,7 +30,7 @@ from capsize.config import RunConfig
 from capsize.diagnosis.catalog import CATALOG
 from capsize.errors import BackendError, StoreError, UsageError
 from capsize.history import store
-from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
+from capsize.history.verdict import Anomaly, Axis, Facts, Finding, Verdict
 from capsize.nemesis.faults import FAULTS
 from capsize.nemesis.schedule import Schedule, Step
 from capsize.report.issue import issue_text
@@ -99,7 +100,7 @@ def hunt(folder: Path, testbed: Table, **more: object) -> Hunt:
 
 def run_until_first_finding(made: Hunt) -> str:
     for runs in range(1, 70):
-        ended = made.run(Limits(3600, runs=runs))
+        ended = run_hunt(made, Limits(3600, runs=runs))
         if made.findings:
             return ended
     raise AssertionError("no finding")
@@ -108,7 +109,7 @@ def run_until_first_finding(made: Hunt) -> str:
 @pytest.mark.slow
 def test_one_bug_with_two_effects_is_one_finding_of_as_few_faults_as_it_needs(tmp_path: Path) -> None:
     made = hunt(tmp_path / "hunt", Table())
-    assert made.run(Limits(3600, runs=70)) == "all runs done"
+    assert run_hunt(made, Limits(3600, runs=70)) == "all runs done"
     (finding,) = made.findings
     assert finding.name == "lost-write"
     assert {step.kind for step in finding.best.trial.schedule.steps} == {"kill", "halves"}
@@ -129,7 +130,7 @@ def test_the_crash_of_a_real_server_does_not_hide_behind_another_finding(tmp_pat
             return replace(result, alarms=(*result.alarms, "crashed-no-member")) if crashes else result
 
     made = hunt(tmp_path, Crashing())
-    made.run(Limits(3600, runs=70))
+    run_hunt(made, Limits(3600, runs=70))
     lost, crash = made.findings
     assert (lost.name, crash.name) == ("lost-write", "crashed-no-member")
     assert 0 < crash.runs < lost.runs
@@ -143,7 +144,7 @@ def test_a_hunt_whose_limit_is_reached_says_what_it_still_finishes(tmp_path: Pat
             return replace(super().execute(trial), valid=False, alarms=("lost-write",))
 
     lines: list[str] = []
-    hunt(tmp_path / "hunt", Broken(), log=lines.append).run(Limits(3600, runs=1))
+    run_hunt(hunt(tmp_path / "hunt", Broken(), log=lines.append), Limits(3600, runs=1))
     ending = [line for line in lines if line.startswith("ending")]
     assert len(ending) == 1
     assert re.search(r"all runs\b.*\bone repetition\b.*\b1 new finding$", ending[0])
@@ -152,9 +153,9 @@ def test_a_hunt_whose_limit_is_reached_says_what_it_still_finishes(tmp_path: Pat
 def test_a_hunt_says_when_its_time_will_end_during_a_run(tmp_path: Path) -> None:
     lines: list[str] = []
     made = hunt(tmp_path / "hunt", Table(), log=lines.append)
-    made.run(Limits(3600, runs=1))
+    run_hunt(made, Limits(3600, runs=1))
     made.state.seconds = 50.0
-    made.run(Limits(60, runs=2))
+    run_hunt(made, Limits(60, runs=2))
     assert any(line.startswith("ending") and "time limit" in line and "50 s" in line for line in lines)
 
 
@@ -169,7 +170,7 @@ def test_a_finding_names_the_settings_that_it_needs_and_no_other(tmp_path: Path)
             return result if "legs" in trial.options.get("options", {}) else replace(result, valid=True, alarms=())
 
     made = hunt(tmp_path / "hunt", Laid())
-    made.run(Limits(3600, runs=70))
+    run_hunt(made, Limits(3600, runs=70))
     (finding,) = made.findings
     assert finding.best.trial.options["options"] == read_finding(finding.folder).reproducer.settings == {"legs": "3"}
 
@@ -182,12 +183,12 @@ def test_runs_that_proved_nothing_are_counted_with_what_the_last_one_lacked(tmp_
             return TrialResult(trial, "unknown", missing=missing)
 
     made = hunt(tmp_path / "mute", Mute())
-    made.run(Limits(600, runs=3))
+    run_hunt(made, Limits(600, runs=3))
     note = note_on_unknown_runs(made)
     assert re.match(r"3 of 3 runs\b.*\bnothing\b.*\blast\b", note)
     assert note.endswith(missing)
     made = hunt(tmp_path / "table", Table())
-    made.run(Limits(600, runs=3))
+    run_hunt(made, Limits(600, runs=3))
     assert note_on_unknown_runs(made) is None
 
 
@@ -203,7 +204,7 @@ class Rule(Table):
 def test_a_finding_has_the_name_of_the_broken_rule_and_not_its_number(tmp_path: Path) -> None:
     lines: list[str] = []
     made = hunt(tmp_path / "hunt", Rule(), log=lines.append)
-    made.run(Limits(3600, runs=40))
+    run_hunt(made, Limits(3600, runs=40))
     (finding,) = made.findings
     assert (finding.name, finding.folder.name) == ("committed-without-a-majority", "committed-without-a-majority")
     assert any(line.startswith("found     committed-without-a-majority, in run") for line in lines)
@@ -220,7 +221,7 @@ def test_a_rule_that_traces_and_polled_states_show_broken_is_one_finding(tmp_pat
             return replace(result, alarms=(name,) if result.alarms else ())
 
     made = hunt(tmp_path, Polled())
-    made.run(Limits(3600, runs=64))
+    run_hunt(made, Limits(3600, runs=64))
     (finding,) = made.findings
     assert finding.runs > 1
     assert not finding.other_anomalies
@@ -229,7 +230,7 @@ def test_a_rule_that_traces_and_polled_states_show_broken_is_one_finding(tmp_pat
 @pytest.mark.slow
 def test_the_last_screen_says_what_is_wrong_how_often_how_small_and_how_to_repeat_it(tmp_path: Path) -> None:
     made = hunt(tmp_path, Rule())
-    text = as_text(made, made.run(Limits(3600, runs=40)), 9.0, "capsize hunt")
+    text = as_text(made, run_hunt(made, Limits(3600, runs=40)), 9.0, "capsize hunt")
     _, found, means, issue, repeat, again = text.splitlines()
     assert found.startswith("  committed-without-a-majority  reproduced in 10 of 10 runs · seen in ")
     assert found.endswith("2 faults")
@@ -250,7 +251,8 @@ def test_a_finding_says_which_nodes_did_what_in_its_smallest_run(tmp_path: Path)
             anomalies = tuple(
                 Anomaly(
                     "refused-request-appended", (f"{node} refused 7",),
-                    details={"invariant": "I26", "node": node, "deed": "refused committed requests", "event": 5},
+                    details={"invariant": "I26", "node": node, "event": 5},
+                    facts=Facts(kind="refused-request-appended", nodes=(node,)),
                 )
                 for node in ("n1", "n2")
             )  # fmt: skip
@@ -260,9 +262,9 @@ def test_a_finding_says_which_nodes_did_what_in_its_smallest_run(tmp_path: Path)
 
     testbed = Refusing()
     made = hunt(tmp_path, testbed)
-    made.run(Limits(3600, runs=40))
+    run_hunt(made, Limits(3600, runs=40))
     (finding,) = made.findings
-    assert finding.sentence == "n1 and n2 refused committed requests."
+    assert finding.sentence == "n1 and n2 appended requests that had already been refused."
     assert hunt(tmp_path, testbed).findings[0].sentence == finding.sentence
 
 
@@ -285,16 +287,18 @@ def test_a_hunt_that_ended_early_says_that_fewer_faults_may_be_enough(tmp_path: 
     assert as_text(made, ended, 9.0, "capsize hunt").splitlines()[1].endswith(" · not fully minimized")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("word", ["I16", "committed-without-a-majority"])
 def test_a_broken_rule_is_ignored_by_name_and_by_number(tmp_path: Path, word: str) -> None:
     made = hunt(tmp_path / "hunt", Rule(), ignore=[word])
-    made.run(Limits(3600, runs=40))
+    run_hunt(made, Limits(3600, runs=40))
     assert made.findings == []
+    assert made.state.ignored[word]
 
 
 def test_an_ignored_finding_hides_no_other(tmp_path: Path) -> None:
     made = hunt(tmp_path / "hunt", Table(), ignore=["lost-write"])
-    made.run(Limits(3600, runs=64))
+    run_hunt(made, Limits(3600, runs=64))
     assert made.findings == []
     assert made.exit_code == 0
 
@@ -308,7 +312,7 @@ def test_the_terminal_the_issue_and_the_file_give_the_same_rate(tmp_path: Path) 
     for text in (finding.status, (finding.folder / "issue.md").read_text()):
         assert "not measured yet" in text
         assert str(finding.confirmed) in text
-    made.run(Limits(3600, runs=70))
+    run_hunt(made, Limits(3600, runs=70))
     rate = read_finding(finding.folder).tally
     assert 0 < rate.came_back < rate.tries
     for text in (finding.status, (finding.folder / "issue.md").read_text(), hunt(tmp_path, testbed).findings[0].status):
@@ -318,7 +322,7 @@ def test_the_terminal_the_issue_and_the_file_give_the_same_rate(tmp_path: Path) 
 @pytest.mark.slow
 def test_a_finding_of_a_hunt_is_one_that_replay_takes(tmp_path: Path) -> None:
     testbed = Table()
-    hunt(tmp_path, testbed).run(Limits(3600, runs=70))
+    run_hunt(hunt(tmp_path, testbed), Limits(3600, runs=70))
     folder = tmp_path / FINDINGS / "lost-write"
     finding = read_finding(folder)
     assert str(finding.tally) == "10 of 10"
@@ -352,7 +356,7 @@ def test_what_a_busy_machine_can_cause_counts_only_if_it_comes_back(tmp_path: Pa
 
     testbed = Slow()
     made = hunt(tmp_path / "hunt", testbed)
-    made.run(Limits(3600, runs=40))
+    run_hunt(made, Limits(3600, runs=40))
     assert [finding.name for finding in made.findings] == ["did-not-recover"]
     assert (made.exit_code, len(made.confirmed)) == ((1, 1) if comes_back else (2, 0))
     assert f"{len(made.confirmed)} finding" in made.status()
@@ -407,7 +411,7 @@ def test_a_hunt_ends_at_once_when_its_system_cannot_be_asked(tmp_path: Path) -> 
 
     testbed = Mistaken()
     with pytest.raises(UsageError, match="does not speak"):
-        hunt(tmp_path / "hunt", testbed).run(Limits(60))
+        run_hunt(hunt(tmp_path / "hunt", testbed), Limits(60))
     assert testbed.tried == 1
 
 
@@ -416,14 +420,14 @@ def test_a_hunt_ends_at_once_when_its_system_cannot_be_asked(tmp_path: Path) -> 
 def test_a_hunt_that_was_killed_goes_on_as_if_nothing_had_happened(tmp_path: Path, ended_after: int) -> None:
     table = Table()
     whole = hunt(tmp_path / "whole", table)
-    whole.run(Limits(3600, runs=70))
+    run_hunt(whole, Limits(3600, runs=70))
     first = Table(stop_after=ended_after)
     with pytest.raises(KeyboardInterrupt):
-        hunt(tmp_path / "killed", first).run(Limits(3600, runs=70))
+        run_hunt(hunt(tmp_path / "killed", first), Limits(3600, runs=70))
     second = Table()
     again = hunt(tmp_path / "killed", second)
     assert again.resumed
-    again.run(Limits(3600, runs=70))
+    run_hunt(again, Limits(3600, runs=70))
     assert first.executed + second.executed == table.executed
     assert again.runs == whole.runs == 70
     assert list(again.search.lines()) == list(whole.search.lines())
@@ -432,7 +436,7 @@ def test_a_hunt_that_was_killed_goes_on_as_if_nothing_had_happened(tmp_path: Pat
 
 @pytest.mark.slow
 def test_a_finding_that_did_not_come_to_the_disk_is_found_again(tmp_path: Path) -> None:
-    hunt(tmp_path, Table()).run(Limits(3600, runs=31))
+    run_hunt(hunt(tmp_path, Table()), Limits(3600, runs=31))
     for path in (tmp_path / FINDINGS / "lost-write").iterdir():
         path.unlink()
     with (tmp_path / GENERATION).open("a") as file:
@@ -444,7 +448,7 @@ def test_a_finding_that_did_not_come_to_the_disk_is_found_again(tmp_path: Path) 
 def test_old_runs_that_found_nothing_go_first_and_evidence_never(tmp_path: Path) -> None:
     testbed = Table()
     made = hunt(tmp_path, testbed)
-    made.run(Limits(3600, runs=70, disk_bytes=10_000))
+    run_hunt(made, Limits(3600, runs=70, disk_bytes=10_000))
     kept = {path.parent.name for path in tmp_path.glob(f"*/{store.RUN}")}
     assert 3 <= len(kept) <= 11
     assert max(path.name for path in tmp_path.glob("2*")) in kept, "`latest` leads to it"
@@ -465,8 +469,8 @@ def test_the_first_run_with_a_further_anomaly_is_kept(tmp_path):
 
     testbed = Further()
     made = hunt(tmp_path, testbed)
-    made.run(Limits(3600, runs=40, disk_bytes=1))
-    hunt(tmp_path, testbed).run(Limits(3600, runs=45, disk_bytes=1))
+    run_hunt(made, Limits(3600, runs=40, disk_bytes=1))
+    run_hunt(hunt(tmp_path, testbed), Limits(3600, runs=45, disk_bytes=1))
     kept = made.findings[0].other_evidence["dirty-read"]
     assert kept in later[:-1]
     assert (tmp_path / kept).exists()
@@ -476,7 +480,7 @@ def test_the_first_run_with_a_further_anomaly_is_kept(tmp_path):
 def test_a_full_disk_keeps_the_latest_run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("capsize.campaign.hunt.folder.FREE_BYTES", 1 << 60)
     testbed = Table()
-    hunt(tmp_path, testbed, ignore=["lost-write"]).run(Limits(3600, runs=9))
+    run_hunt(hunt(tmp_path, testbed, ignore=["lost-write"]), Limits(3600, runs=9))
     assert len([*tmp_path.glob(f"*/{store.RUN}")]) == 1
 
 
@@ -493,8 +497,8 @@ def test_trials_that_cannot_be_carried_out_end_the_hunt_only_in_a_row(tmp_path: 
 
     made = hunt(tmp_path / "broken", Broken())
     with pytest.raises(BackendError, match="in a row"):
-        hunt(tmp_path / "gone", Gone()).run(Limits(3600, runs=30))
-    made.run(Limits(3600, runs=5))
+        run_hunt(hunt(tmp_path / "gone", Gone()), Limits(3600, runs=30))
+    run_hunt(made, Limits(3600, runs=5))
     assert made.runs == 5
 
 
@@ -509,7 +513,7 @@ def test_a_hunt_outlasts_an_engine_that_is_away_for_minutes(tmp_path: Path, paus
             return super().execute(trial)
 
     made = hunt(tmp_path, Restarting())
-    assert made.run(Limits(900, runs=4)) == "all runs done"
+    assert run_hunt(made, Limits(900, runs=4)) == "all runs done"
     assert made.runs == 4
     assert pauses == sorted(pauses)
     assert sum(pauses) > 400
@@ -521,14 +525,14 @@ def test_a_hunt_that_never_ran_a_trial_does_not_wait(tmp_path: Path, pauses: lis
             raise BackendError("the engine is gone")
 
     with pytest.raises(BackendError, match="in a row"):
-        hunt(tmp_path, Gone()).run(Limits(900, runs=4))
+        run_hunt(hunt(tmp_path, Gone()), Limits(900, runs=4))
     assert pauses == []
 
 
 def test_a_hunt_outlasts_a_disk_that_is_full_for_a_while(
     tmp_path: Path, pauses: list[float], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("capsize.campaign.hunt.session.SAVE_EVERY_S", -1.0)
+    monkeypatch.setattr("capsize.campaign.hunt.supply.SAVE_EVERY_S", -1.0)
     write = store.write_json
 
     def full(path: Path, data: dict[str, Any]) -> None:
@@ -538,7 +542,7 @@ def test_a_hunt_outlasts_a_disk_that_is_full_for_a_while(
 
     monkeypatch.setattr(store, "write_json", full)
     made = hunt(tmp_path, Table())
-    assert made.run(Limits(900, runs=4)) == "all runs done"
+    assert run_hunt(made, Limits(900, runs=4)) == "all runs done"
     assert len(pauses) == 1
 
 
@@ -575,10 +579,10 @@ def test_a_signal_ends_it_and_the_trial_is_done_again(tmp_path: Path) -> None:
             return super().execute(trial)
 
     made = hunt(tmp_path, Ended())
-    assert made.run(Limits(3600, runs=9)) == "SIGINT"
+    assert run_hunt(made, Limits(3600, runs=9)) == "SIGINT"
     assert made.runs == 3
     again = hunt(tmp_path, Table())
-    again.run(Limits(3600, runs=9))
+    run_hunt(again, Limits(3600, runs=9))
     assert again.runs == 9
 
 
@@ -594,7 +598,7 @@ def test_a_signal_that_a_run_takes_before_its_load_begins_ends_the_hunt_too(tmp_
                 return super().execute(trial)
 
     testbed = Signalled()
-    assert hunt(tmp_path / "hunt", testbed).run(Limits(3600, runs=9)) == "SIGTERM"
+    assert run_hunt(hunt(tmp_path / "hunt", testbed), Limits(3600, runs=9)) == "SIGTERM"
     assert testbed.executed.total() == 3
 
 
@@ -603,7 +607,7 @@ def test_the_same_question_goes_on_and_another_one_begins_anew(tmp_path: Path) -
         return choose_folder(tmp_path, "hunt-table", asked, 60, runs).name
 
     assert folder(ASKED, 9) == "hunt-table"
-    hunt(tmp_path / "hunt-table", Table()).run(Limits(3600, runs=9))
+    run_hunt(hunt(tmp_path / "hunt-table", Table()), Limits(3600, runs=9))
     data = json.loads((tmp_path / "hunt-table" / "hunt.json").read_text())
     assert folder(ASKED, 20) == "hunt-table-2"  # this process owns it, and lives
     store.write_json(tmp_path / "hunt-table" / "hunt.json", data | {"owner": ""})
@@ -634,7 +638,7 @@ def test_a_hunt_that_was_killed_during_its_first_run_is_continued(tmp_path: Path
     first = hunt(folder, Killed())
     assert not first.resumed
     with pytest.raises(KeyboardInterrupt):
-        first.run(Limits(3600, runs=9))
+        run_hunt(first, Limits(3600, runs=9))
     store.write_json(folder / HUNT, during_the_run | {"owner": ""})  # the process is dead
     assert claim_folder(tmp_path, "hunt-table", ASKED, 60, 9) == folder
     assert hunt(folder, Table()).resumed
@@ -674,7 +678,7 @@ def test_a_run_that_outlasts_the_time_limit_is_cut_short(tmp_path: Path, monkeyp
                     raise EndedEarly(f"interrupted by {interruption.by}")
             return super().execute(trial)
 
-    monkeypatch.setattr("capsize.campaign.hunt.session.OVERTIME_S", 0.1)
+    monkeypatch.setattr("capsize.campaign.hunt.supply.OVERTIME_S", 0.1)
     made = hunt(tmp_path, Stalled())
-    assert made.run(Limits(0.2)) == "time limit reached"
+    assert run_hunt(made, Limits(0.2)) == "time limit reached"
     assert (made.runs, made.state.failed) == (0, 0)

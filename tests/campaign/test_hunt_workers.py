@@ -10,8 +10,9 @@ import pytest
 
 from capsize.analysis.coverage_point import CoveragePoint
 from capsize.campaign.hunt.folder import HuntFolder
-from capsize.campaign.hunt.session import Hunt, Limits
+from capsize.campaign.hunt.session import Hunt
 from capsize.campaign.hunt.state import HuntState
+from capsize.campaign.hunt.supply import Limits, run_hunt
 from capsize.campaign.hunt.tried import Tried
 from capsize.campaign.testbeds.testbed import Testbed
 from capsize.campaign.trial import Trial, TrialResult
@@ -69,9 +70,9 @@ def hunt(folder: Path, testbed: Sound) -> Hunt:
 
 def test_no_worker_waits_for_the_end_of_a_generation(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     alone, crowded = hunt(tmp_path / "alone", Sound()), hunt(tmp_path / "crowded", Sound())
-    alone.run(Limits(3600, runs=100))
+    run_hunt(alone, Limits(3600, runs=100))
     crowd = Crowd(64, monkeypatch)
-    crowded.run(Limits(3600, runs=100), crowd)
+    run_hunt(crowded, Limits(3600, runs=100), crowd)
     assert crowd.busy[:37] == [64] * 37
     assert (crowded.runs, list(crowded.search.lines())) == (100, list(alone.search.lines()))
 
@@ -79,16 +80,16 @@ def test_no_worker_waits_for_the_end_of_a_generation(tmp_path: Path, monkeypatch
 def test_a_killed_hunt_keeps_real_runs_that_overtook_others(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     testbed = Sound("run", (*[True] * 40, KeyboardInterrupt()))
     with pytest.raises(KeyboardInterrupt):
-        hunt(tmp_path, testbed).run(Limits(3600), Crowd(4, monkeypatch))
+        run_hunt(hunt(tmp_path, testbed), Limits(3600), Crowd(4, monkeypatch))
     again = hunt(tmp_path, testbed)
     assert again.runs == 40
-    again.run(Limits(3600, runs=64), Crowd(4, monkeypatch))
+    run_hunt(again, Limits(3600, runs=64), Crowd(4, monkeypatch))
     assert (len(set(testbed.seeds)), len(testbed.seeds), again.search.learned) == (64, 64, 2)
 
 
 def test_runs_that_fail_together_count_as_one_failure(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     made = hunt(tmp_path, Sound("run", (BackendError("the engine restarts"),) * 8))
-    made.run(Limits(3600, runs=9), Crowd(8, monkeypatch, index=0))
+    run_hunt(made, Limits(3600, runs=9), Crowd(8, monkeypatch, index=0))
     assert (made.runs, made.state.failed) == (9, 8)
 
 
@@ -119,7 +120,7 @@ def test_runs_under_way_are_not_removed(tmp_path: Path) -> None:
 @pytest.mark.parametrize(("unknown", "code"), [(2, 0), (3, 2)])
 def test_a_hunt_is_unknown_if_most_runs_proved_nothing(tmp_path: Path, unknown: int, code: int) -> None:
     made = hunt(tmp_path, Sound(verdicts=("unknown",) * unknown))
-    made.run(Limits(3600, runs=4))
+    run_hunt(made, Limits(3600, runs=4))
     assert made.exit_code == code
 
 

@@ -16,7 +16,8 @@ import pytest
 
 from capsize.campaign.batches import Groups
 from capsize.campaign.hunt.never_succeeded import MIN_RUNS, NeverSucceeded
-from capsize.campaign.hunt.session import Hunt, Limits
+from capsize.campaign.hunt.session import Hunt
+from capsize.campaign.hunt.supply import Limits, run_hunt
 from capsize.campaign.testbeds.fingerprint import GONE, fingerprint_of, why_gone
 from capsize.campaign.testbeds.simulated import close, simulated_testbed
 from capsize.campaign.trial import Trial, TrialResult
@@ -96,7 +97,7 @@ def test_a_finding_that_a_corrected_driver_does_not_show_is_gone(
 
     def resume() -> Hunt:
         again = Hunt(folder.parents[1], simulated_testbed(core.command, faults=["kill"], nodes=1), seed=1, asked={})
-        again.run(Limits(600, runs=again.runs + 1))
+        run_hunt(again, Limits(600, runs=again.runs + 1))
         return again
 
     corrected = resume()
@@ -128,11 +129,11 @@ def test_a_signal_ends_a_hunt_whose_driver_computes_without_end(core: Core, tmp_
     testbed = simulated_testbed(core.command, faults=["kill"])
     hang.touch()
     hunt = Hunt(tmp_path / "hunt", testbed, seed=1, asked={})
-    assert hunt.run(Limits(600), Groups(InProcess()) if grouped else InProcess()) == "SIGTERM"
+    assert run_hunt(hunt, Limits(600), Groups(InProcess()) if grouped else InProcess()) == "SIGTERM"
     assert (hunt.runs, hunt.findings) == (0, []), "it did not wait until the driver counts as hung"
     hang.unlink()
     hunt = Hunt(tmp_path / "hunt", testbed, seed=1, asked={})
-    assert hunt.run(Limits(600, runs=1)) == "all runs done"
+    assert run_hunt(hunt, Limits(600, runs=1)) == "all runs done"
     assert (hunt.runs, hunt.findings) == (1, [])
 
 
@@ -145,12 +146,12 @@ def test_a_signal_does_not_wait_for_a_report_and_the_next_session_writes_it(core
     core.write(READ, f"{hangs}{READ}            raise KeyError(f)\n")
     testbed = simulated_testbed(core.command, faults=["kill"])
     hunt = Hunt(tmp_path / "hunt", testbed, seed=1, asked={}, log=lambda line: "found" in line and hang.touch())
-    assert hunt.run(Limits(600)) == "SIGTERM"
+    assert run_hunt(hunt, Limits(600)) == "SIGTERM"
     (finding,) = hunt.findings
     assert not (finding.run(finding.best) / "report.html").exists()
     assert as_text(hunt, "SIGTERM", 1.0, "").startswith("FOUND")
     hang.unlink()
     hunt = Hunt(tmp_path / "hunt", testbed, seed=1, asked={})
-    hunt.run(Limits(600, runs=1))
+    run_hunt(hunt, Limits(600, runs=1))
     assert [one.name for one in hunt.confirmed] == [finding.name]
     assert (finding.run(hunt.findings[0].best) / "report.html").exists()

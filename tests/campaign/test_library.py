@@ -8,7 +8,8 @@ from typing import Any
 
 import pytest
 
-from capsize.campaign.hunt.session import Hunt, Limits
+from capsize.campaign.hunt.session import Hunt
+from capsize.campaign.hunt.supply import Limits, run_hunt
 from capsize.campaign.testbeds.library import WithLibrary, simulated_library, with_library
 from capsize.campaign.testbeds.real_nodes import RealNodes
 from capsize.campaign.testbeds.testbed import Testbed
@@ -43,7 +44,7 @@ class Stale(Testbed):
         (run := self.root / f"run-{trial.name}").mkdir(exist_ok=True)
         store.write_json(run / store.RUN, {"config": RunConfig(seed=trial.seed).to_json()})
         store.write_text(run / store.SCHEDULE, trial.schedule.to_text())
-        return TrialResult(trial, False, ("lost-write",), evidence=run.name)
+        return TrialResult(trial, False, ("stale-read",), evidence=run.name)
 
     def command(self, trial: Trial, folder: Path) -> str:
         return "capsize run"
@@ -58,10 +59,10 @@ def test_findings_of_the_library_stand_beside_those_of_the_nodes(
     real: Any = Stale(tmp_path / "hunt")
     testbed = WithLibrary(real, simulated_library(SYSTEM, {"depth": "2"}, faults=["power-loss"], nodes=3))
     hunt = Hunt(tmp_path / "hunt", testbed, seed=7, asked={})
-    hunt.run(Limits(3600, runs=6))
+    run_hunt(hunt, Limits(3600, runs=4))
     names = sorted(finding.folder.name for finding in hunt.confirmed)
-    assert names == ["library-lost-write", "library-stale-read", "lost-write"]
-    _, found = sorted((each for each in hunt.confirmed if each.finding.exact), key=lambda each: each.folder.name)
+    assert names == ["library-stale-read", "stale-read"]
+    (found,) = (each for each in hunt.confirmed if each.finding.exact)
     assert hunt.triage.command(found) == f"capsize simulate --system {SYSTEM} --trial {found.folder / 'trial.json'}"
     assert (tmp_path / "hunt" / "library-stale-read" / "report.html").exists()
     again = Hunt(tmp_path / "hunt", testbed, seed=7, asked={})

@@ -9,7 +9,8 @@ from pathlib import Path
 import pytest
 
 from capsize.api.run_config import run_config
-from capsize.campaign.hunt.session import Hunt, Limits
+from capsize.campaign.hunt.session import Hunt
+from capsize.campaign.hunt.supply import Limits, run_hunt
 from capsize.campaign.testbeds.alarms import anomaly_names, why_unknown
 from capsize.campaign.testbeds.coverage_points import situations
 from capsize.campaign.testbeds.real_nodes import real_nodes
@@ -240,7 +241,7 @@ def test_a_planted_bug_is_found_by_a_hunt_and_comes_back(workload: str, names: s
         return names & {finding.name for finding in made.confirmed if finding.confirmed.came_back}
 
     if not came_back():  # on a busy machine a run may have too few requests to show it
-        made.run(Limits(600, runs=made.runs + 3))
+        run_hunt(made, Limits(600, runs=made.runs + 3))
     assert made.exit_code == 1
     assert came_back()
 
@@ -253,5 +254,5 @@ def hunted(program: str, workload: str, root: Path) -> Hunt:
     )
     testbed, _ = real_nodes(base, asked, root)
     made = Hunt(root / "hunt", testbed, seed=1, asked={})
-    made.run(Limits(600, runs=3))
+    run_hunt(made, Limits(600, runs=3))
     return made

@@ -6,7 +6,7 @@ import itertools
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from functools import partial
+from functools import cached_property, partial
 from typing import Any
 
 from capsize.campaign.hunt.deck import Slot, without
@@ -41,7 +41,7 @@ WITHOUT_OBJECTS_EVERY = 5
 """Objects give sharper tests, so only every n-th run has a workload without them."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class ScenarioRuns:
     """Builds such trials for `nodes`. Without further arguments, it has only the scenarios that the user named."""
 
@@ -118,8 +118,12 @@ class ScenarioRuns:
         # A hunt whose named scenarios never reach their states has proved nothing.
         return self._build(slot, options, [replace(first, optional=False), *later])
 
+    @cached_property
+    def _with_objects(self) -> tuple[str, ...]:
+        return with_objects(self.nodes.base, self.nodes.choices["workload"])
+
     def _deal_workload(self, workloads: Sequence[str], slot: Slot) -> str:
-        sharp = with_objects(self.nodes.base, workloads)
+        sharp = [name for name in workloads if name in self._with_objects]
         others = [name for name in workloads if name not in sharp]
         turns, rest = divmod(slot.number + 1, WITHOUT_OBJECTS_EVERY)
         if others and not (sharp and rest):

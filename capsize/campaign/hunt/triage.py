@@ -61,6 +61,7 @@ class Triage:
         self._folder, self._testbed, self._state, self._ignore, self._log = folder, testbed, state, tuple(ignore), log
         self._searches: dict[HuntFinding, RealSearch] = {}
         self._unsaved: set[HuntFinding] = set()
+        self._with_old_issue: set[HuntFinding] = set()
         self._of_other_driver: set[HuntFinding] = set()
         for hunted in self.findings:
             self._begin_search(hunted)
@@ -120,9 +121,17 @@ class Triage:
         return hunted
 
     def save(self) -> None:
-        """Write the counts that have changed. The issues get them only at the end, because that takes longer."""
-        while self._unsaved:
-            self._unsaved.pop().save()
+        """Write the counts that have changed."""
+        for hunted in self._unsaved:
+            hunted.save()
+        self._with_old_issue |= self._unsaved
+        self._unsaved.clear()
+
+    def write_issues(self) -> None:
+        """Put the saved counts into the issues, too. That takes too long to do it after each run."""
+        for hunted in filter(self._with_old_issue.__contains__, self.findings):
+            hunted.write_up()
+        self._with_old_issue.clear()
 
     def next_job(self, busy: Collection[HuntFinding], *, ending: bool) -> Repetition | None:
         """Return the next repetition of a finding that is not `busy`. A hunt that is `ending` repeats only new ones."""

@@ -23,7 +23,8 @@ from capsize.campaign.hunt.finding import UNCONFIRMED_FIX, HuntFinding
 from capsize.campaign.hunt.focus import Focus
 from capsize.campaign.hunt.folder import claim_folder
 from capsize.campaign.hunt.scenario_runs import ScenarioRuns
-from capsize.campaign.hunt.session import Hunt, Limits
+from capsize.campaign.hunt.session import Hunt
+from capsize.campaign.hunt.supply import Limits, run_hunt
 from capsize.campaign.testbeds.library import with_library
 from capsize.campaign.testbeds.real_nodes import RealNodes, real_nodes
 from capsize.campaign.testbeds.simulated import DEPENDS_ON_IDS, simulated_testbed
@@ -156,7 +157,7 @@ def hunt(
             for line in describe(unusable):
                 progress.log(line)
         try:
-            ended = session.run(Limits(seconds, runs, int(disk_bytes)), pool)
+            ended = run_hunt(session, Limits(seconds, runs, int(disk_bytes)), pool)
         except CapsizeError as error:
             if not session.confirmed:
                 raise

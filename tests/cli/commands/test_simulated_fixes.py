@@ -12,7 +12,8 @@ from capsize.api.replaying import replay
 from capsize.campaign.finding.fresh_seeds import fresh_trials
 from capsize.campaign.finding.reproducer import SimulatedReproducer
 from capsize.campaign.finding.sources import read_finding
-from capsize.campaign.hunt.session import Hunt, Limits
+from capsize.campaign.hunt.session import Hunt
+from capsize.campaign.hunt.supply import Limits, run_hunt
 from capsize.campaign.testbeds.scripts import load_scripts, trials_of
 from capsize.campaign.testbeds.simulated import close_drivers, simulated_testbed
 from capsize.cli import invoke
@@ -124,7 +125,7 @@ def hunt_with(source, seconds=600):
     close_drivers()
     Path("primary.py").write_text(source)
     hunt = Hunt(Path("hunt"), simulated_testbed(DRIVER, faults=[], nodes=1, operations=40), seed=1, asked={})
-    hunt.run(Limits(seconds, runs=6))
+    run_hunt(hunt, Limits(seconds, runs=6))
     return hunt
 
 
