@@ -1,4 +1,4 @@
-"""A situation is counted under its fields, whatever words an earlier release has stored for it."""
+"""A situation is counted under its fields, whatever words were stored for it."""
 
 import pytest
 

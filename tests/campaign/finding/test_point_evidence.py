@@ -26,7 +26,6 @@ NEW = [*LOG, "write new", "rename new"]
 
 
 def finding(place="after rename old", trigger="point", usual=1, every_s=0.7, operations=OLD):
-    """With the trigger `failpoint`, it is as release 0.9 wrote it."""
     step = {"duration_s": 1, "when": {trigger: place}, "fault": {"fault": "crash-point"}, "queue": "points"}
     schedule = parse(json.dumps({"steps": [step]}), where="test")
     reproducer = RealReproducer(RunConfig(seed=1, time_limit_s=12), schedule, every_s)

@@ -51,7 +51,7 @@ def test_shrink_and_replay_ask_for_the_option(capsize, capsys):
     capsys.readouterr()
     assert capsize("replay", "f.json") == 254
     assert "--opt mistake=" in capsys.readouterr().err
-    for stored in ("db://***@local", "db://local"):  # release 0.7 left no mask
+    for stored in ("db://***@local", "db://local"):
         Path("f.json").write_text(Path("f.json").read_text().replace("db://***@local", stored))
         assert capsize("replay", "f.json", "--opt", f"mistake={URL}", "--json") == 1
         assert json.loads(capsys.readouterr().out)["findings"][0]["changed"] is False
