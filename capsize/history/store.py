@@ -45,7 +45,7 @@ VERSION = FIRST
 """Version of the output of `--json`, and of the files in the store unless `versions.py` gives them a later one."""
 LATEST = "latest"
 INDEX = "index.html"
-"""The page of the newest campaign, at the top of the store."""
+"""The list of the newest runs, at the top of the store."""
 CAMPAIGNS = "campaigns"
 """The folder of the campaigns' files; it contains no runs."""
 _RUN_NAME = re.compile(r"\d{8}T\d{6}Z-s\d")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, field
 from enum import StrEnum
 from pathlib import Path
 from typing import Any
@@ -79,6 +79,8 @@ class SuiteRecord:
     owner: str
     """The process that plays it, as in run.json."""
     campaign: str | None = None
+    options: dict[str, str] = field(default_factory=dict[str, str])
+    """Those of the system that the user gave."""
     tests: tuple[ResultRow, ...] = ()
     seconds: float = 0.0
     exit_code: int | None = None
@@ -134,6 +136,7 @@ class SuiteRecord:
             started_at=stored.text("started_at"),
             owner=stored.text("owner"),
             campaign=stored.text("campaign") or None,
+            options={key: str(value) for key, value in stored.child("options").items()},
             tests=tuple(map(ResultRow.from_json, stored.children("tests"))),
             seconds=stored.number("seconds") or 0.0,
             exit_code=stored.whole("exit_code"),

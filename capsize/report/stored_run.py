@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from capsize.errors import StoreError
 from capsize.history.json_object import JsonObject
+from capsize.history.migrations.runs import is_further_cluster, other_clusters
 from capsize.history.migrations.verdicts import read_verdict
 from capsize.history.store import RUN, VERDICT
 from capsize.history.verdict import Verdict, validity_name
@@ -66,6 +67,16 @@ class StoredRun:
     def state(self) -> str:
         """Its word in a list of runs: that of its verdict, "not judged" or "unreadable"."""
         return "unreadable" if self.problems else self.word or "not judged"
+
+    @property
+    def is_part(self) -> bool:
+        """Whether it is one test of a run whose verdict stands elsewhere."""
+        return bool(self.facts.text("test")) or is_further_cluster(self.facts)
+
+    @property
+    def parts(self) -> list[str]:
+        """The folders beside this one whose results its verdict includes."""
+        return other_clusters(self.facts)
 
     @cached_property
     def root_cause(self) -> RootCause:

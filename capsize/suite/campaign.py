@@ -15,6 +15,7 @@ from capsize.cluster.loading.find import load
 from capsize.config import DEFAULT, RunConfig, is_given
 from capsize.errors import CapsizeError, UsageError
 from capsize.history import store
+from capsize.report.serve.disk_pages import write_campaign_page
 from capsize.run.plan.defaults import choose_for_campaign
 from capsize.run.plan.planner import (
     supports_workload,
@@ -124,15 +125,13 @@ def options_of(system: str, systems: Sequence[str], options: Mapping[str, str], 
 
 
 class CampaignFile:
-    """A campaign's file in the store, `campaigns/<name>.json`, and its pages, rewritten after every run.
+    """A campaign's file in the store, `campaigns/<name>.json`, and its page, rewritten after every run.
 
     It also lists runs that failed to start, which have no folder. If the file cannot be written, the campaign warns and
     continues: each run has its own folder.
     """
 
     def __init__(self, root: Path, seed: int, argv: Sequence[str], planned: int) -> None:
-        from capsize.report.serve.campaign_pages import CampaignPages  # a single run imports this module, too
-
         started = datetime.now(UTC)
         self.root = root
         self.name = f"{started:%Y%m%dT%H%M%SZ}-s{seed}"
@@ -145,7 +144,6 @@ class CampaignFile:
             "owner": str(ProcessIdentity.this()),
             "runs": [],
         }
-        self._pages = CampaignPages(root, self.name)
 
     def add(self, row: Mapping[str, Any], families: Sequence[FamilyRow]) -> Path | None:
         """Add the row of one run, and return the campaign's page; None if it could not be written."""
@@ -156,7 +154,7 @@ class CampaignFile:
             with store.store_errors(path.parent, "make the folder"):
                 path.parent.mkdir(parents=True, exist_ok=True)
             store.write_json(path, self._data)
-            return self._pages.write()
+            return write_campaign_page(self.root, self.name)
         except CapsizeError as error:
             logger.warning("%s", error)
             return None

@@ -13,6 +13,7 @@ from capsize.campaign.workers import Workers
 from capsize.errors import StoreError
 from capsize.history import store
 from capsize.history.suite_record import Result, SuiteRecord
+from capsize.report.serve.disk_pages import write_index, write_run_page
 from capsize.run.interrupts import Interruption, interruptible
 from capsize.run.output.progress_listener import Phase, RunProgress
 from capsize.run.output.results import write_reports
@@ -55,15 +56,10 @@ class _Ticks:
 
 
 class Runs:
-    """Plays runs, and writes their records. `write_page` writes the page of a record, and returns its path."""
+    """Plays runs, and writes their records and pages."""
 
-    def __init__(
-        self,
-        suites: Iterable[Suite],
-        listener: RunsListener,
-        write_page: Callable[[Path, SuiteRecord], Path | None] = lambda root, record: None,
-    ) -> None:
-        self._later, self._listener, self._write_page = iter(suites), listener, write_page
+    def __init__(self, suites: Iterable[Suite], listener: RunsListener) -> None:
+        self._later, self._listener = iter(suites), listener
         self._open: dict[Suite, int] = {}
         """The runs that have begun, each with the number of its tests that the listener has got."""
         self._owners: dict[Try, Suite] = {}
@@ -164,10 +160,12 @@ class Runs:
                 store.link_latest(root / record.folder)
             if record.exit_code == 254:
                 with suppress(OSError):
-                    (root / store.SUITES / f"{record.name}.json").unlink()
+                    for suffix in ("json", "html"):
+                        (root / store.SUITES / f"{record.name}.{suffix}").unlink()
+                    write_index(root)
                 return None
             record.write(root)
-            return self._write_page(root, record)
+            return write_run_page(root, record)
         except StoreError as error:
             self._log_once(warning(str(error)))
             return None

@@ -73,6 +73,7 @@ class Suite:
             started_at=started.isoformat(timespec="seconds"),
             owner=str(ProcessIdentity.this()),
             campaign=campaign,
+            options=dict(self.config.options),
         )
         self.entries = {test.name: Entry(test, _unplayed(test)) for test in tests}
         self.order: list[str] = []

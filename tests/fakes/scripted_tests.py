@@ -66,7 +66,7 @@ class ScriptedTests:
         is_scenario = len(config.faults) == 1 and config.faults[0] not in ("default", "kill", "partition")
         verdict = verdict_of(ending, config.faults[0] if is_scenario else "")
         folder = store.new_folder(root, config.folder_name, config.seed, datetime.now(UTC), setup.name)
-        store.write_json(folder / store.RUN, {"config": config.to_json(), "suite": setup.suite})
+        store.write_json(folder / store.RUN, {"config": config.to_json(), "suite": setup.suite, "test": setup.name})
         store.write_json(folder / store.VERDICT, verdict.to_json())
         store.write_text(folder / store.SCHEDULE, '{"steps": []}')
         fault = '{"process": "nemesis", "f": "kill", "time_ns": 0, "value": {"id": 1, "phase": "intend"}}\n'

@@ -1,4 +1,4 @@
-"""Which stored runs have the evidence that today's checkers need."""
+"""What the run.json of an earlier release means: which evidence it has, and which folders belong together."""
 
 from __future__ import annotations
 
@@ -15,6 +15,16 @@ FIRST_WITH_EVIDENCE = (0, 10)
 """Real runs before 0.8 lack the probes that prove a stall, and the experiments that excuse a changed field.
 Before 0.9 they lack the experiment on deadlines, and before 0.10 they do not say which node led while
 the states were compared."""
+
+
+def other_clusters(run: JsonObject) -> list[str]:
+    """Return the names of the folders that hold a run of 0.11, if this is the one with its verdict."""
+    return [cluster.text("folder") for cluster in run.children("clusters")]
+
+
+def is_further_cluster(run: JsonObject) -> bool:
+    """Return whether this is a later cluster of a run of 0.11, and does not have the verdict of that run."""
+    return (run.child("cluster").whole("number") or 1) > 1 and "clusters" not in run
 
 
 def missing_evidence(run: Mapping[str, Any], folder: Path) -> str | None:

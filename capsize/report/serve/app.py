@@ -32,10 +32,10 @@ from starlette.routing import Route
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from capsize.errors import StoreError
-from capsize.history.store import DATA, REPORT, STACKS
+from capsize.history.store import DATA, REPORT, STACKS, SUITES
 from capsize.report.html.page import render
 from capsize.report.serve import logs
-from capsize.report.serve.compare import compare
+from capsize.report.serve.compare import compare, compare_results, only_test
 from capsize.report.serve.confined import Absent, Confined, StoredFile, parts_of
 from capsize.report.serve.hunts import hunt_page, hunts
 from capsize.report.serve.live import Tail
@@ -86,6 +86,7 @@ def application(root: Path, *, token: str, hosts: list[str] | None = None) -> St
         "/hunt/{name}": _hunt,
         "/compare": _compare,
         "/latest": _latest,
+        f"/run/{SUITES}/{{name}}.html": _suite,
         "/run/{name}/{run_id}": _run,
         "/run/{name}/{run_id}/live": _live,
         "/run/{name}/{run_id}/events": _events,
@@ -218,7 +219,7 @@ def _listing(request: Request, served: Served) -> dict[str, Any]:
         "systems": sorted({row.system for row in rows if row.system}),
         "workloads": sorted({row.workload for row in rows if row.workload}),
         "faults": sorted({fault for row in rows for fault in row.faults}),
-        "running": any(row.state == "running" for row in rows),
+        "running": any(row.goes_on for row in rows),
     }
 
 
@@ -248,7 +249,7 @@ def _campaign(request: Request, served: Served) -> Response:
     campaign = served.catalogue.campaign(parts[1]) if len(parts) == 2 else None
     if campaign is None:
         raise Absent
-    return _page("campaign", title=f"campaign {campaign['name']}", campaign=campaign)
+    return _page("campaign", campaign=campaign)
 
 
 def _latest(request: Request, served: Served) -> Response:
@@ -265,10 +266,12 @@ def _compare(request: Request, served: Served) -> Response:
     if len(given) != 2 or len(runs) != 2:
         picked = [f"{row.name}/{row.run_id}" for row in runs]
         return _page("choose", title="compare", rows=served.catalogue.rows()[:2000], picked=picked, given=given)
-    return _page("compare", title="compare", made=compare(served.catalogue, *runs))
+    left, right = (only_test(served.catalogue, row) for row in runs)
+    made = compare(served.catalogue, left, right) if left and right else None
+    return _page("compare", title="compare", runs=runs, results=compare_results(served.catalogue, *runs), made=made)
 
 
-# -- one run ---------------------------------------------------------------------------------------------------------
+# -- one run or test ---------------------------------------------------------------------------------------------------
 
 
 def url_of(row: RunRow, *more: str) -> str:
@@ -283,20 +286,25 @@ def _parts(request: Request) -> tuple[str, ...]:
 
 
 def _chosen(request: Request, served: Served) -> RunRow:
-    row = served.catalogue.row_at("/".join(_parts(request)[1:3]))
+    row = served.catalogue.row(*_parts(request)[1:3])
     if row is None:
         raise Absent
     return row
 
 
+def _suite(request: Request, served: Served) -> Response:
+    path = _parts(request)[1:]
+    row = next((row for row in served.catalogue.rows() if row.path == path), None)
+    if row is None:
+        raise Absent
+    return _not_found(row.because) if row.record is None else _page("suite", row=row)
+
+
 def _run(request: Request, served: Served) -> Response:
     row = _chosen(request, served)
     verdict = served.catalogue.run(*row.path).verdict
-    same = [
-        other
-        for other in served.catalogue.rows()
-        if other.path != row.path and (other.system, other.workload) == (row.system, row.workload)
-    ]
+    same = [other for other in served.catalogue.rows() if (other.system, other.workload) == (row.system, row.workload)]
+    same = [other for other in same if other.path != row.path]
     return _page(
         "run",
         title=f"{row.name} {row.run_id}",
@@ -305,6 +313,7 @@ def _run(request: Request, served: Served) -> Response:
         axes=axes_of(verdict),
         files=_tree(served, row),
         others=same[:200],
+        whole=served.catalogue.whole_of(row),
     )
 
 
@@ -329,7 +338,7 @@ def _report(request: Request, served: Served) -> Response:
     except Absent:
         with served.store.copied(*row.path) as folder:
             page = render(folder).encode("utf-8", "backslashreplace")
-    bar = html("bar.html.j2", row=row).encode()
+    bar = html("bar.html.j2", row=row, whole=served.catalogue.whole_of(row)).encode()
     return HTMLResponse(page.replace(b"<body>", b"<body>" + bar, 1), headers={"content-security-policy": REPORT_POLICY})
 
 
@@ -344,7 +353,7 @@ def _files(request: Request, served: Served) -> Response:
     row, path = _chosen(request, served), _parts(request)[4:]
     if not path:
         raise Absent
-    if "raw" in request.query_params:
+    if "raw" in request.query_params or path[-1].endswith(".gz"):
         file = served.store.open(*row.path, *path)
         kind = "text/plain; charset=utf-8" if _is_text(path[-1]) else "application/octet-stream"
         name = quote(path[-1], safe="", errors="surrogateescape")

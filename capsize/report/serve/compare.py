@@ -1,4 +1,4 @@
-"""Compare two runs: settings, outcomes, faults, anomalies and figures."""
+"""Compare two runs: the results of their tests; and two tests: settings, outcomes, faults, anomalies and figures."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ from capsize.history.formats import read_history
 from capsize.history.operation import OUTCOME_CODES
 from capsize.history.store import HISTORY
 from capsize.history.verdict import Verdict
+from capsize.report.checklist import checklist
 from capsize.report.html.timeline.faults import FaultRow, fault_rows
 from capsize.report.serve.confined import Confined
 from capsize.report.serve.run_list import Catalogue, RunRow
@@ -21,6 +22,7 @@ from capsize.text.formatting import duration, name_text, value_text, visible
 
 NOISE = frozenset(
     {"seed", "label", "owner", "started_at", "origin_ns", "argv", "repeat", "campaign", "version", "ports"}
+    | {"suite", "waits_s", "load_s", "wall_offsets_ns"}
 )
 """Keys that differ between any two runs."""
 MAX_ROWS = 300
@@ -43,10 +45,8 @@ class Fact:
 
 @dataclass(slots=True)
 class Comparison:
-    """The data of the page that compares two runs."""
+    """What differs between two tests."""
 
-    left: RunRow
-    right: RunRow
     axes: list[tuple[ShownAxis, ShownAxis]]
     setting: list[Fact]
     outcome: list[Fact]
@@ -56,15 +56,45 @@ class Comparison:
     notes: list[str]
 
 
+@dataclass(frozen=True, slots=True)
+class ResultPair:
+    """The results of one test or scenario in both runs; `folders` has its two folders if it has its own."""
+
+    fact: Fact
+    folders: tuple[str, str] | None
+
+
+def compare_results(catalogue: Catalogue, left: RunRow, right: RunRow) -> list[ResultPair]:
+    """Return the results of two runs by the name of the test, those that differ first."""
+    one, other = _results(catalogue, left), _results(catalogue, right)
+    pairs: list[ResultPair] = []
+    for name in dict.fromkeys([*one, *other]):
+        (first, first_folder), (second, second_folder) = one.get(name, ("–", None)), other.get(name, ("–", None))
+        folders = (first_folder, second_folder) if first_folder and second_folder else None
+        pairs.append(ResultPair(Fact(visible(name, 200), visible(first, 200), visible(second, 200)), folders))
+    return sorted(pairs, key=lambda pair: not pair.fact.differs)
+
+
+def _results(catalogue: Catalogue, row: RunRow) -> dict[str, tuple[str, str | None]]:
+    if row.record is None:
+        return {each.name: (each.word, None) for each in checklist(catalogue.run(*row.path).verdict)}
+    return {test.name: (": ".join(filter(None, [test.result, test.anomaly])), test.folder) for test in row.record.tests}
+
+
+def only_test(catalogue: Catalogue, row: RunRow) -> RunRow | None:
+    """Return the one folder of a run; None if it has several tests."""
+    if row.record is None:
+        return row
+    return catalogue.row_at(row.record.folder or "") if len(row.record.tests) == 1 else None
+
+
 def compare(catalogue: Catalogue, left: RunRow, right: RunRow) -> Comparison:
-    """Compare two runs. Cost: reading both histories."""
+    """Compare two tests. Cost: reading both histories."""
     notes: list[str] = []
     one, other = catalogue.run(*left.path), catalogue.run(*right.path)
     histories = [_history(catalogue, row, notes) for row in (left, right)]
     seeds = Fact("seed", *("–" if row.seed is None else str(row.seed) for row in (left, right)))
     return Comparison(
-        left,
-        right,
         axes=list(zip(axes_of(one.verdict), axes_of(other.verdict), strict=True)),
         setting=[seeds, *(replace(line, more="") for line in _lines(_flat(one.facts), _flat(other.facts)))],
         outcome=_measured(*histories),

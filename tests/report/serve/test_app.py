@@ -48,6 +48,9 @@ def store(build: Callable[..., Path], tmp_path_factory: pytest.TempPathFactory) 
         run = json.loads((folder / "run.json").read_text())
         run |= {"campaign": "20261123T101500Z-s1", "started_at": f"2026-11-23T10:15:0{seed}+00:00"}
         (folder / "run.json").write_text(json.dumps(run))
+        verdict = json.loads((folder / "verdict.json").read_text())
+        verdict["figures"]["health"]["faults"] = {"partition": {"intended": 1, "landed": 1}}
+        (folder / "verdict.json").write_text(json.dumps(verdict))
         write_html(folder)
     unjudged = build(root / "kv" / "20261123T111500Z-s9", "valid", pace_s=0.2, seed=9)
     (unjudged / "verdict.json").unlink()
@@ -172,16 +175,17 @@ def test_a_run_that_could_not_start_names_the_reason(tmp_path: Path) -> None:
     assert re.search(r"not start.*n1 has ended: no disk", page)
 
 
-def test_a_run_with_a_given_schedule_lists_the_faults_of_that_schedule(
+def test_a_test_lists_the_faults_that_happened_and_not_those_that_were_planned(
     build: Callable[..., Path], tmp_path: Path
 ) -> None:
     folder = build(tmp_path / "hunt-raft" / "20261123T101501Z-s1", "valid", pace_s=0.2)
     run = json.loads((folder / "run.json").read_text())
-    run |= {"kinds": ["flapping"], "campaign": "hunt-raft"}
+    run |= {"kinds": ["flapping", "kill"], "campaign": "hunt-raft"}
     run["config"] |= {"faults": ["kill", "partition", "flapping"], "schedule": "schedules/1.json"}
     (folder / "run.json").write_text(json.dumps(run))
     verdict = json.loads((folder / "verdict.json").read_text())
     verdict["figures"]["scenarios"] = {"reached": ["restart"], "not_reached": {"join": "why"}, "left": ["no-fault"]}
+    verdict["figures"]["health"] = {"faults": {"flapping": {"intended": 1, "landed": 1}, "kill": {"intended": 1}}}
     (folder / "verdict.json").write_text(json.dumps(verdict))
     (row,) = Catalogue(Confined(tmp_path)).rows()
     assert row.faults == ("restart", "join", "flapping")
@@ -209,7 +213,7 @@ def test_a_campaign_has_a_page_while_its_first_run_goes_on(tmp_path: Path) -> No
     assert campaign is not None
     assert [row.seed for row in campaign["rows"]] == [1]
     assert campaign["goes_on"]
-    assert "seed 1" in html("campaign.html.j2", title="campaign", campaign=campaign)
+    assert "/run/register/20261123T101501Z-s1" in html("campaign.html.j2", campaign=campaign)
     assert Catalogue(Confined(tmp_path)).campaign("another") is None
 
 
@@ -312,6 +316,14 @@ def test_the_reports_links_to_files_lead_to_their_pages(server, store):
     (folder / "n1.txt").write_text("goroutine 1")
     assert "goroutine 1" in server.get(server.get(f"{RUN}/stacks/n1.txt")[1]["location"])[2]
     assert server.get(f"{RUN}/stacks/n2.txt")[0] == 404
+
+
+def test_an_archive_is_downloaded(server, store):
+    folder = store / RUN.removeprefix("/run/") / "data"
+    folder.mkdir()
+    (folder / "n1.tar.gz").write_bytes(b"archive")
+    _, headers, body = server.get(server.get(f"{RUN}/data/n1.tar.gz")[1]["location"])
+    assert (headers["content-disposition"].partition(";")[0], body) == ("attachment", "archive")
 
 
 def test_a_link_put_there_after_the_look_is_not_followed(tmp_path: Path) -> None:

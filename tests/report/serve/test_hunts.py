@@ -111,13 +111,13 @@ def test_a_hunt_that_found_nothing_yet_has_a_page(tmp_path: Path, hunt: dict[str
 
 def test_a_hunt_of_a_newer_capsize_is_listed_with_what_to_do(tmp_path: Path) -> None:
     (tmp_path / "hunt-mine").mkdir()
-    (tmp_path / "hunt-mine" / "hunt.json").write_text('{"version": 2}')
+    (tmp_path / "hunt-mine" / "hunt.json").write_text('{"version": 3}')
     found = hunts(Confined(tmp_path))
-    message = "hunt-mine/hunt.json: version 2 is newer than this capsize reads (1); install a newer capsize"
+    message = "hunt-mine/hunt.json: version 3 is newer than this capsize reads (2); install a newer capsize"
     text = html("campaigns.html.j2", title="campaigns", hunts=found, campaigns=[])
     assert message in text
     assert "nothing" not in text
-    with pytest.raises(StoreError, match="version 2"):
+    with pytest.raises(StoreError, match="version 3"):
         hunt_page(Confined(tmp_path), "hunt-mine")
 
 

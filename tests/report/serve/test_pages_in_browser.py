@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import json
+import shutil
 import signal
 import subprocess
 import sys
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
+from urllib.parse import urljoin
 
 import pytest
+from scripted_runs import play
 
 from capsize.cluster.backends.run_manifest import ProcessIdentity
 
@@ -156,6 +159,10 @@ def test_two_ticked_runs_are_compared(visit: Visit) -> None:
     for seed in (1, 2):
         page.check(f"input[value='register/20261123T10150{seed}Z-s{seed}']")
     page.click("#compare")
+    page.wait_for_url("**/compare?*")
+    page.go_back()
+    page.click("#compare")
+    page.wait_for_url("**/compare?*")
     assert "INVALID" in page.locator("main").inner_text()
     assert "lost-write" in page.locator("#anomalies").inner_text()
     assert "config" not in page.locator("#setting table").first.inner_text()
@@ -213,13 +220,11 @@ def test_a_report_cannot_reach_the_pages_around_it(visit: Visit, url: str) -> No
 def test_a_campaign_shows_its_runs(visit: Visit) -> None:
     page = visit("/campaigns")
     page.click("main table a")
-    page.locator("ol.campaign a.state").last.wait_for()
-    page.wait_for_load_state()
-    assert page.locator("ol.campaign a.state").count() == 3
+    page.wait_for_url("**/campaign/*")
+    assert states(page) == ["invalid", "unknown", "valid"]
     assert "lost-write in 1 of 3 runs" in page.locator("main").inner_text()
     page.click("text=list and compare its runs")
-    page.locator("tr[data-state]").last.wait_for()
-    page.wait_for_load_state()
+    page.wait_for_url("**/?campaign=*")
     assert page.locator("tr[data-state]").count() == 3
 
 
@@ -269,9 +274,47 @@ def test_every_page_fits_every_width_and_both_themes(visit: Visit, path: str) ->
     assert page.evaluate("getComputedStyle(document.body).backgroundColor") != light
 
 
-def test_the_index_has_one_line_a_run_and_the_result_is_its_widest_column(visit: Visit) -> None:
+def test_the_list_cuts_no_text(visit: Visit) -> None:
     page = visit("/", 1280, 800, still=True)
-    assert all(row.bounding_box()["height"] < 36 for row in page.locator("table.runs tbody tr").all())
-    cells = page.locator("table.runs tr[data-state=invalid] td")
-    widths = {cell.get_attribute("data-label"): cell.bounding_box()["width"] for cell in cells.all()}
-    assert widths.pop("result") > 2 * max(widths.values())
+    cells = page.locator("table.runs td")
+    assert cells.evaluate_all("cells => cells.length && cells.every((cell) => cell.scrollWidth <= cell.clientWidth)")
+
+
+@pytest.fixture
+def more_runs(store):
+    """Remove the runs that a test adds to the store."""
+    before = set(store.glob("[rs]*/2*"))
+    yield
+    for path in set(store.glob("[rs]*/2*")) - before:
+        shutil.rmtree(path) if path.is_dir() else path.unlink()
+
+
+@pytest.mark.usefixtures("more_runs")
+@pytest.mark.parametrize("width", [1280, 360])
+def test_a_run_is_followed_test_by_test_and_then_compared(visit, store, width):
+    page, seen = visit("/", width, still=True), []
+
+    def look(name):
+        page.goto(urljoin(page.url, "/latest"))
+        seen.append((page.inner_text("h1").split()[-1], page.inner_text("#counts")))
+
+    assert play(store, "run --seed 5") == 0
+    assert play(store, "run --seed 6", {"lost-tail": ["lost-write"]}, look) == 1
+    assert seen[0] == ("RUNNING", "3 tests: 3 left")
+    assert seen[1] == ("RUNNING", "3 tests: 1 passed, 2 left")
+    page.wait_for_function("() => document.querySelector('.next')?.textContent.startsWith('capsize shrink')")
+    assert page.evaluate("document.documentElement.scrollWidth") <= width
+    page.click("#tests a >> text=restart")
+    page.wait_for_function("() => document.body?.dataset.ready !== undefined")
+    assert page.locator(".next").count() == 0
+    page.click("text=The whole run: invalid")
+    page.click("nav >> text=Runs")
+    page.wait_for_selector("#compare")
+    assert states(page)[:2] == ["invalid", "valid"]
+    for box in page.locator("#picked [name=run]").all()[:2]:
+        box.check()
+    page.click("#compare")
+    assert page.inner_text("#results tbody tr").split() == ["lost-tail", "failed:", "lost-write", "passed"]
+    assert page.evaluate("document.documentElement.scrollWidth") <= width
+    page.click("#results a")
+    assert "lost-write" in page.inner_text("#anomalies")

@@ -42,14 +42,15 @@ def heading_of(
     names = {*history.nodes, *(str(anomaly.key) for anomaly in run.verdict.anomalies)}
     headline = _capitalized(shown(summary.headline), names) if summary else HEADLINES[run.word]
     lines = [(label, shown(text)) for label, text in _lines(run, summary).items() if text]
-    commands = (
-        [summary.next_step] if summary else [each.text("command") for each in _untested(run).children("commands")]
-    )
+    commands = [summary.next_step] if summary else []
+    if summary is None and not run.facts.text("suite"):  # else the page of its run has the next step
+        commands = [each.text("command") for each in _untested(run).children("commands")]
     return Heading(run.word or "unknown", _facts(run, history, faults), headline, lines, [*filter(None, commands)])
 
 
 def _untested(run: StoredRun) -> JsonObject:
-    return JsonObject.of(run.verdict.figures.get("untested") if run.word == "valid" else None)
+    """Return what a valid test has left out, unless other tests of its run are there for that."""
+    return JsonObject.of(run.verdict.figures.get("untested") if run.word == "valid" and not run.is_part else None)
 
 
 def _lines(run: StoredRun, summary: Summary | None) -> dict[str, str | None]:
@@ -76,7 +77,9 @@ def _lines(run: StoredRun, summary: Summary | None) -> dict[str, str | None]:
 def _facts(run: StoredRun, history: History, faults: Sequence[FaultRow]) -> list[str]:
     settings = run.facts | run.facts.child("config")
     system, workload, seed = (name_text(settings.get(name), 200) for name in ("system", "workload", "seed"))
-    facts = [system, workload, seed and f"seed {seed}", count(len(history), "operation"), length_text(history)]
+    test = visible(run.facts.text("test"), 200)
+    facts = [test and f"test {test}", system, workload, seed and f"seed {seed}"]
+    facts += [count(len(history), "operation"), length_text(history)]
     faults = [fault for fault in faults if fault.step is None]
     tried = [fault for fault in faults if fault.state != "skipped"]
     skipped = len(faults) - len(tried)

@@ -53,6 +53,7 @@ function pick() {                                       // exactly two runs can 
   button.textContent = count === 2 ? 'Compare the two selected runs' : `Select two runs to compare them (${count} of 2)`;
 }
 document.addEventListener('change', (event) => { if (event.target.name === 'run') pick(); });
+window.addEventListener('pageshow', () => setTimeout(pick));   // after Back, the browser first restores the ticks
 pick();
 setInterval(() => {
   if (document.hidden || !document.getElementById('list').dataset.running) return;

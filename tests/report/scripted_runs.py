@@ -1,0 +1,28 @@
+"""Stores with whole runs of three tests, made by the command line without clusters."""
+
+import shlex
+
+import pytest
+from scripted_tests import ScriptedTests
+
+from capsize.cli import invoke
+from capsize.history import store
+from capsize.history.suite_record import SuiteRecord
+from capsize.run.output.results import write_reports
+
+HOSTILE = "<script>alert(1)</script>\u202e'\" onload=x"
+
+
+def play(root, words, script=None, before=lambda name: None):
+    """Return the exit code of a command. `before` is called with the name of each test that begins."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.delenv("GITHUB_STEP_SUMMARY", raising=False)
+        ScriptedTests(patch, script).before = before
+        patch.setattr("capsize.suite.runs.write_reports", write_reports)
+        words += " --faults restart,lost-tail,second-term --backend local --disk plain --workers 1"
+        return invoke([*shlex.split(words), "--store", str(root)])
+
+
+def record_of(root):
+    """Return the newest record."""
+    return SuiteRecord.from_json(store.read_json(max(root.glob("suites/*.json"))))
