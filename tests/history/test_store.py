@@ -18,6 +18,7 @@ from capsize.history.clock import MonotonicClock
 from capsize.history.operation import Invocation, freeze
 from capsize.history.recorder import Recorder
 from capsize.history.store import link_latest, new_folder, read_given, read_json, run_folder, runs, write_json
+from capsize.history.versions import VERSIONS
 
 NOON = datetime(2026, 11, 23, 10, 15, 2, tzinfo=UTC)
 
@@ -168,7 +169,7 @@ def test_a_file_of_a_newer_capsize_is_refused_with_its_version(name: str, tmp_pa
     (tmp_path / name).write_text('{"version": 9, "more": []}')
     with pytest.raises(StoreError) as refused:
         read_json(tmp_path / name)
-    newest = {"run.json": "2", "trial.json": "3"}.get(name, "1")
+    newest = str(VERSIONS.get(name, 1))
     assert mentions_only(str(refused.value), f"{tmp_path / name}:", "version 9", "newer", newest, "install")
 
 
