@@ -45,11 +45,11 @@ from other_load import OtherLoad
 from planted_servers import HERE, PlantedBug
 from rediscoveries import ROOT
 
-from capsize.campaign.hunt.search import Search
-from capsize.campaign.testbeds.simulated import close, simulated_testbed
-from capsize.campaign.testbeds.testbed import Testbed
-from capsize.campaign.trial import TrialResult
 from capsize.errors import CapsizeError
+from capsize.hunt.search import Search
+from capsize.suite.testbeds.simulated import close, simulated_testbed
+from capsize.suite.testbeds.testbed import Testbed
+from capsize.suite.trial import TrialResult
 
 FIGURES = ROOT / "bench" / "figures" / "planted_cores.jsonl"
 MEASURED_CODE = ("capsize", "checker", "cluster", "nemesis", "examples/cores", "bench/planted/cores", ":!*.md")

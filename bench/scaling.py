@@ -14,11 +14,11 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from capsize.campaign.batches import Groups, group_size
-from capsize.campaign.hunt.session import Hunt
-from capsize.campaign.hunt.supply import Limits, run_hunt
-from capsize.campaign.testbeds.simulated import simulated_testbed
-from capsize.campaign.trial import TrialResult
+from capsize.hunt.session import Hunt
+from capsize.hunt.supply import Limits, run_hunt
+from capsize.suite.batches import Groups, group_size
+from capsize.suite.testbeds.simulated import simulated_testbed
+from capsize.suite.trial import TrialResult
 
 RUN_S = (0.2, 1.2)
 """How long a stand-in takes for a trial: on average as long as the reference Raft."""

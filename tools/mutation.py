@@ -45,9 +45,7 @@ GROUP_TESTS = (
     "tests/run/liveness/test_group_probes.py",
     "tests/nemesis/test_group_choice.py",
 )
-REPLAY_RULES = [
-    f"capsize/campaign/finding/{name}.py" for name in ("confirmation", "rate", "replay_memory", "suspicion")
-]
+REPLAY_RULES = [f"capsize/finding/{name}.py" for name in ("confirmation", "rate", "replay_memory", "suspicion")]
 SPEC_RULES = ("checker/spec", "checker/linearizability/confirmation.py")
 SPEC_TESTS = ("tests/checker/spec", "tests/checker/timers", "tests/workloads/test_spec_workload.py")
 DUTY_RULES = [f"capsize/run/liveness/{name}.py" for name in ("change_kinds", "duties", "probe_choice")]
@@ -57,7 +55,7 @@ TESTS = {
     "capsize/history/cluster": ("tests/history/cluster", *CHECKER_TESTS),
     "capsize/analysis/conclusion.py": ("tests/analysis/test_conclusion.py", "tests/analysis/test_analyze.py"),
     **dict.fromkeys(GROUP_RULES, GROUP_TESTS),
-    **dict.fromkeys(REPLAY_RULES, ("tests/campaign/finding",)),
+    **dict.fromkeys(REPLAY_RULES, ("tests/finding",)),
     **dict.fromkeys(SPEC_RULES, SPEC_TESTS),
     "checker/timers": ("tests/checker/timers", "tests/run/timers", "tests/analysis/test_timed_history.py"),
     **dict.fromkeys(("checker/survival", "capsize/run/survival"), ("tests/run/survival", "tests/checker/survival")),

@@ -24,8 +24,8 @@ from capsize.history.verdict import most_severe_code
 from capsize.text.progress_lines import warning
 
 if TYPE_CHECKING:
-    from capsize.campaign.finding.confirmation import Replay
-    from capsize.campaign.finding.file import Finding
+    from capsize.finding.confirmation import Replay
+    from capsize.finding.file import Finding
 
 COULD_NOT_RUN = 255
 TITLE = "capsize replay"
@@ -89,9 +89,9 @@ def replay(
 
     `path` is a finding, a folder with findings, or a stored run. `time_limit` is `--for`: the seconds for each finding.
     """
-    from capsize.campaign.finding.replay import replay_finding, with_changes
-    from capsize.campaign.finding.sources import finding_files, read_finding
-    from capsize.campaign.finding.stored_run import config_of_one_try, finding_to_repeat
+    from capsize.finding.replay import replay_finding, with_changes
+    from capsize.finding.sources import finding_files, read_finding
+    from capsize.finding.stored_run import config_of_one_try, finding_to_repeat
 
     path, root, junit, listener = Path(path), Path(store), optional_path(junit), listener or Listener()
     system = None if system is None else name_of(system, keyword="system")
@@ -137,8 +137,8 @@ def _replay_each(
     paths: Sequence[Path], repeat: Callable[[Path], Replay], store: Path, junit: Path | None, listener: Listener
 ) -> Replayed:
     """Replay each finding, also after another one has failed, and write the files for CI."""
-    from capsize.campaign.finding.replay_output import replay_as_result
-    from capsize.campaign.finding.time_limit import TIME_LIMIT
+    from capsize.finding.replay_output import replay_as_result
+    from capsize.finding.time_limit import TIME_LIMIT
     from capsize.report.ci_result import Result as Case
 
     replays: dict[Path, Replay] = {}
@@ -168,7 +168,7 @@ def _replay_each(
 
 
 def _answer(path: Path, done: Replay, store: Path) -> ReplayedFinding:
-    from capsize.campaign.finding.replay_output import failed_run, sentences_of
+    from capsize.finding.replay_output import failed_run, sentences_of
 
     return ReplayedFinding(
         exit_code=done.exit_code,

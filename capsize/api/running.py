@@ -77,13 +77,13 @@ def run_once(
 ) -> Run:
     """Run `config`, and write the files for CI under `title`. Raises CapsizeError if no test could start."""
     from capsize.api.run_delivery import RunDelivery
-    from capsize.campaign.workers import open_workers
     from capsize.run.interrupts import EndedEarly
     from capsize.suite.playing import PlayTest
     from capsize.suite.preparation import Preparation
     from capsize.suite.runs import Runs
     from capsize.suite.selection import Selection
     from capsize.suite.suite import Suite
+    from capsize.suite.workers import open_workers
 
     ci_output.refuse_foreign(junit, summary)
     config = replace(config, ignores_anomalies=bool(ignore))

@@ -19,15 +19,15 @@ from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
-from capsize.campaign.hunt.finding import TIMING_ANOMALIES
-from capsize.campaign.testbeds.alarms import anomaly_names
-from capsize.campaign.workers import InProcess, Workers, in_order
 from capsize.config import RunConfig
 from capsize.errors import CapsizeError, StoreError
 from capsize.history.store import store_errors
+from capsize.hunt.finding import TIMING_ANOMALIES
 from capsize.run.interrupts import EndedEarly, interruptible
 from capsize.run.plan.planner import ClusterFactory, create_cluster
 from capsize.run.runner import Finished, run
+from capsize.suite.testbeds.alarms import anomaly_names
+from capsize.suite.workers import InProcess, Workers, in_order
 
 CLEAN = "(clean)"
 SLOW_TIMERS = {"election_timeout_ms": "300-600", "heartbeat_ms": "50"}

@@ -11,12 +11,12 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from capsize.campaign.testbeds.scripts import plain_trials
-from capsize.campaign.testbeds.simulated import simulated_testbed
-from capsize.campaign.workers import InProcess, Workers, in_order
 from capsize.checker.liveness.stall import STALLS
 from capsize.raft import mutants
 from capsize.simulator.scripts.parser import all_scripts, named_script
+from capsize.suite.testbeds.scripts import plain_trials
+from capsize.suite.testbeds.simulated import simulated_testbed
+from capsize.suite.workers import InProcess, Workers, in_order
 
 CLEAN = "(clean)"
 REFERENCE = "raft"

@@ -8,9 +8,9 @@ from concurrent.futures import Future
 from dataclasses import dataclass, field
 from typing import Any, TypeVar
 
-from capsize.campaign.workers import Task, Workers
 from capsize.run.interrupts import EndedEarly, Interruption
 from capsize.suite.loop import play
+from capsize.suite.workers import Task, Workers
 
 GIVEN = TypeVar("GIVEN")
 RESULT = TypeVar("RESULT")

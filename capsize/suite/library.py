@@ -13,9 +13,6 @@ from itertools import islice
 from pathlib import Path
 
 from capsize.analysis.ignoring import Ignored
-from capsize.campaign.testbeds.library import BATCH_SIZE, simulated_library
-from capsize.campaign.testbeds.simulated import SimulatedCore, close
-from capsize.campaign.trial import Trial
 from capsize.errors import CapsizeError
 from capsize.history import store
 from capsize.history.suite_record import Result
@@ -24,6 +21,9 @@ from capsize.run.interrupts import EndedEarly
 from capsize.run.runner import Finished
 from capsize.suite.listing import PlannedTest
 from capsize.suite.playing import Played, failure_of
+from capsize.suite.testbeds.library import BATCH_SIZE, simulated_library
+from capsize.suite.testbeds.simulated import SimulatedCore, close
+from capsize.suite.trial import Trial
 
 PREFIX = "library-"
 """Before the names of its anomalies."""

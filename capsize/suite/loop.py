@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, wait
 from typing import Any, Protocol, TypeVar
 
-from capsize.campaign.workers import Task, Workers
 from capsize.run.interrupts import Interruption
+from capsize.suite.workers import Task, Workers
 
 TICK_S = 0.25
 

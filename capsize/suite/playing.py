@@ -12,13 +12,13 @@ from capsize.analysis import scenario_results
 from capsize.analysis.ignoring import DID_NOT_RECOVER, Ignored, finding_name
 from capsize.analysis.scenario_checklist import PROBLEM
 from capsize.analysis.scenario_results import Outcome, ScenarioResult, Unplayed, describe_lack, results_of
-from capsize.campaign.finding.recorded_schedule import read_timeline
 from capsize.checker.liveness.stall import STALLS
 from capsize.diagnosis.root_cause import find_root_cause, first_sentence
 from capsize.diagnosis.root_cause.consequences import DISKS
 from capsize.diagnosis.suspect_scenarios import shown_ns
 from capsize.errors import Refused
 from capsize.history import store
+from capsize.history.cluster.stored_timeline import read_timeline
 from capsize.history.cluster.unused_disks import UNUSED_DISKS
 from capsize.history.health_figures import HealthFigures
 from capsize.history.json_object import JsonObject

@@ -6,10 +6,10 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from capsize.analysis.scenario_results import Outcome
-from capsize.campaign.workers import Task
 from capsize.history.suite_record import Result
 from capsize.suite.listing import LIBRARY, Listing, PlannedTest, seed_for
 from capsize.suite.playing import Played
+from capsize.suite.workers import Task
 
 MAX_TRIES = 3
 NO_SNAPSHOTS = "no-snapshots"

@@ -9,7 +9,6 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Protocol
 
-from capsize.campaign.workers import Workers
 from capsize.errors import StoreError
 from capsize.history import store
 from capsize.history.suite_record import Result, SuiteRecord
@@ -23,6 +22,7 @@ from capsize.suite.parallel_note import PARALLEL_NOTE, may_have_shared
 from capsize.suite.playing import Played
 from capsize.suite.retries import Try
 from capsize.suite.suite import Entry, Suite
+from capsize.suite.workers import Workers
 from capsize.text.progress_lines import warning
 
 FIRST_FAILURE = "the first failure"

@@ -14,7 +14,6 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from capsize.campaign.hunt.tried import WORKLOAD_REMEDY
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.loading.find import make
 from capsize.cluster.node import Node
@@ -45,6 +44,7 @@ KEYS_APART = 100
 """Workloads store different kinds of values, so each gets its own keys."""
 MAX_ERROR = 120
 """Characters of an error that are shown. A server may quote the whole request."""
+WORKLOAD_REMEDY = "fix the client, or name the operation in the adapter's `lacks`"
 NEEDS_CREATE = (
     "built on `cas`, which did not create a key here; let a `cas` that expects null write a missing key, with any "
     "JSON value, or list the others in the adapter's `workloads`"

@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from capsize.campaign.finding.replay import USUAL_S, replay_finding
-from capsize.campaign.finding.replay_output import replay_as_text
-from capsize.campaign.finding.sources import read_finding
-from capsize.campaign.finding.time_limit import TIME_LIMIT
 from capsize.errors import CapsizeError
+from capsize.finding.replay import USUAL_S, replay_finding
+from capsize.finding.replay_output import replay_as_text
+from capsize.finding.sources import read_finding
+from capsize.finding.time_limit import TIME_LIMIT
 from capsize.testing.plugin import store_of
 
 

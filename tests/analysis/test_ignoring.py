@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from capsize.analysis.ignoring import Ignored, names_of
-from capsize.campaign.trial import Trial, TrialResult
 from capsize.history.verdict import Anomaly, Axis, BugReference, Finding, Validity, Verdict, merge
 from capsize.nemesis.schedule import Schedule
+from capsize.suite.trial import Trial, TrialResult
 
 KNOWN = Anomaly("stale-read", ("it is old",), known_bug=BugReference("old-reads", "it reads old values", "a-link"))
 NEW = Anomaly("stale-read", ("it is old, too",))

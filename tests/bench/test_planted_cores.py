@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from capsize.campaign.testbeds.simulated import SimulatedCore, simulated_testbed
+from capsize.suite.testbeds.simulated import SimulatedCore, simulated_testbed
 
 ROOT = Path(__file__).resolve().parents[2]
 MAX_TRIALS = 30

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from retry import expect_exit
 
-from capsize.campaign.finding.sources import read_finding
+from capsize.finding.sources import read_finding
 
 ROOT = Path(__file__).resolve().parents[2]
 GUIDE = (ROOT / "docs" / "how-to" / "crash-at-every-step.md").read_text()

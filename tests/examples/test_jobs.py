@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 from retry import Inconclusive, expect_exit
 
-from capsize.campaign.finding.sources import read_finding
 from capsize.cli import invoke
+from capsize.finding.sources import read_finding
 
 ROOT = Path(__file__).resolve().parents[2]
 EXAMPLE = ROOT / "examples" / "jobs"

@@ -12,13 +12,13 @@ from pathlib import Path
 import pytest
 from retry import expect_exit
 
-from capsize.campaign.finding.confirmation import Replay
-from capsize.campaign.finding.file import Finding
-from capsize.campaign.finding.rate import Tally
-from capsize.campaign.finding.replay_output import replay_as_text
-from capsize.campaign.finding.reproducer import RealReproducer
-from capsize.campaign.finding.text import facts_of, rate_sentence
 from capsize.config import RunConfig
+from capsize.finding.confirmation import Replay
+from capsize.finding.file import Finding
+from capsize.finding.rate import Tally
+from capsize.finding.replay_output import replay_as_text
+from capsize.finding.reproducer import RealReproducer
+from capsize.finding.text import facts_of, rate_sentence
 from capsize.nemesis.scenario import SCENARIOS
 from capsize.nemesis.schedule import Schedule
 from capsize.run.plan.scenarios import scenario_step

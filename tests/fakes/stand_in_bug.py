@@ -2,15 +2,15 @@
 
 import random
 
-from capsize.campaign.candidate import Candidate
-from capsize.campaign.finding.outcome import Outcome, Strike
-from capsize.campaign.finding.reproducer import RealReproducer
-from capsize.campaign.shrink.conclusion import conclude
-from capsize.campaign.shrink.search import Search
-from capsize.campaign.shrink.tries import Purpose, Try, TryLog
 from capsize.config import RunConfig
+from capsize.finding.outcome import Outcome, Strike
+from capsize.finding.reproducer import RealReproducer
+from capsize.finding.shrink.conclusion import conclude
+from capsize.finding.shrink.search import Search
+from capsize.finding.shrink.tries import Purpose, Try, TryLog
 from capsize.nemesis.faults.process import Kill
 from capsize.nemesis.schedule import Schedule, Step
+from capsize.suite.candidate import Candidate
 
 START_S, FAULT_S = 4.0, 1.5
 

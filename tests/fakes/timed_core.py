@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from capsize.campaign.testbeds.alarms import anomaly_names
 from capsize.nemesis.schedule import Schedule
 from capsize.raft.events import AdminRequest
 from capsize.raft.server import ROLE_NAMES
@@ -15,6 +14,7 @@ from capsize.simulator.drivers import reference
 from capsize.simulator.drivers.core import REQUESTS, about_from
 from capsize.simulator.generator import settings_from
 from capsize.simulator.run import Run
+from capsize.suite.testbeds.alarms import anomaly_names
 
 HELLO = {
     "protocol": 1,

@@ -19,14 +19,14 @@ from pathlib import Path
 
 import pytest
 
-from capsize.campaign.testbeds.scripts import plain_trials
-from capsize.campaign.testbeds.simulated import simulated_testbed
-from capsize.campaign.trial import Trial, read_trial
 from capsize.history.verdict import Verdict
 from capsize.raft.mutants import catalogue
 from capsize.report import text
 from capsize.report.issue import write_issue
 from capsize.simulator.scripts.parser import all_scripts, named_script
+from capsize.suite.testbeds.scripts import plain_trials
+from capsize.suite.testbeds.simulated import simulated_testbed
+from capsize.suite.trial import Trial, read_trial
 
 HERE = Path(__file__).parent
 WRITE = os.environ.get("CAPSIZE_GOLDEN") == "write"

@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from capsize.campaign.finding.sources import config_of
 from capsize.errors import UsageError
+from capsize.finding.sources import config_of
 from capsize.history.migrations.scenario_names import RENAMED
 from capsize.nemesis.faults import choose
 from capsize.nemesis.schedule import parse

@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from capsize.campaign.finding.confirmation import Replay
-from capsize.campaign.finding.outcome import Outcome
-from capsize.campaign.finding.rate import Tally
-from capsize.campaign.finding.replay_output import replay_as_result, replay_as_text
-from capsize.campaign.finding.sources import read_finding
+from capsize.finding.confirmation import Replay
+from capsize.finding.outcome import Outcome
+from capsize.finding.rate import Tally
+from capsize.finding.replay_output import replay_as_result, replay_as_text
+from capsize.finding.sources import read_finding
 
 KILL = {"at_s": 1, "duration_s": 1, "fault": {"fault": "kill", "target": "one"}}
 STORED = {"capsize": "finding", "version": 6, "anomaly": "stale-read", "came_back": 10, "tries": 10, "seed": 1}

@@ -6,10 +6,10 @@ from types import SimpleNamespace
 import pytest
 from fake_cluster import FakeSystem, World, cluster_of
 
-from capsize.campaign.finding.recorded_schedule import pin_targets
 from capsize.cluster.system import GroupStatus, NodeStatus
 from capsize.config import RunConfig
 from capsize.errors import UsageError
+from capsize.finding.recorded_schedule import pin_targets
 from capsize.history.clock import MonotonicClock
 from capsize.history.cluster.timeline import Timeline
 from capsize.nemesis.active import ActiveFaults
@@ -147,7 +147,7 @@ def test_an_unknown_role_is_refused_before_the_start():
 def test_a_step_keeps_its_group_when_a_schedule_is_shrunk(monkeypatch):
     (fault,) = inject(active_on(Sharded()), kill("leader", role="controller"))
     timeline = Timeline({"time_ns": line.time_ns, "f": line.word, "value": line.value} for line in fault.lines)
-    monkeypatch.setattr("capsize.campaign.finding.recorded_schedule.read_timeline", lambda history: timeline)
+    monkeypatch.setattr("capsize.finding.recorded_schedule.read_timeline", lambda history: timeline)
     (step,) = pin_targets(Schedule((kill("leader"),), 1), None).steps
     assert step.group == "meta"
 

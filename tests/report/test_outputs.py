@@ -13,13 +13,11 @@ from xml.etree import ElementTree
 import pytest
 from jsonschema import Draft202012Validator
 
-from capsize.campaign.bisect import Bisected, Tally
-from capsize.campaign.testbeds.simulated import simulated_testbed
-from capsize.campaign.trial import read_trial
 from capsize.cli import invoke
 from capsize.cli.commands import campaign
 from capsize.cli.commands.bisect import as_data
 from capsize.errors import CapsizeError
+from capsize.finding.bisect import Bisected, Tally
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 from capsize.nemesis.schedule import Schedule
 from capsize.report.ci_result import Result
@@ -28,6 +26,8 @@ from capsize.report.junit import junit_xml
 from capsize.run import runner
 from capsize.run.plan.planner import CreatedCluster, RunPlan, plan_for_backend
 from capsize.run.plan.requirements import OWN_CLIENTS_ONLY
+from capsize.suite.testbeds.simulated import simulated_testbed
+from capsize.suite.trial import read_trial
 from capsize.workloads import WORKLOADS
 
 ROOT = Path(__file__).resolve().parents[2]

@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from capsize.campaign.testbeds.real_nodes import RealNodes
 from capsize.config import RunConfig
 from capsize.errors import Refused
 from capsize.run.plan.planner import plan_run, takes_rollbacks
+from capsize.suite.testbeds.real_nodes import RealNodes
 
 
 @pytest.mark.parametrize("workload", ["register", "kv", "set", "append", "bank", "txn-append", "txn-register"])

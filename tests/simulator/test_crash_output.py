@@ -6,9 +6,9 @@ import traceback
 
 import pytest
 
-from capsize.campaign.testbeds.alarms import anomaly_names
 from capsize.diagnosis.crash_output import SHOWN, ProcessEnd, shortened, signature
 from capsize.history.verdict import Anomaly, Verdict
+from capsize.suite.testbeds.alarms import anomaly_names
 
 ABORTED, FAILED, SEGFAULT, HUNG = ProcessEnd(-6), ProcessEnd(1), ProcessEnd(-11), ProcessEnd(timeout_s=20)
 GO_STACK = """

@@ -10,7 +10,6 @@ from typing import Any
 import pytest
 from primary_core import HELLO, Primary
 
-from capsize.campaign.testbeds import simulated_store
 from capsize.nemesis.schedule import Schedule, parse
 from capsize.report.html.page import write_html
 from capsize.report.html.timeline.faults import fault_rows
@@ -19,6 +18,7 @@ from capsize.simulator.checks.checkers import evidence_of
 from capsize.simulator.drivers.core import about_from
 from capsize.simulator.run import Run
 from capsize.simulator.settings import Load, Settings
+from capsize.suite.testbeds import simulated_store
 
 ABOUT = about_from({**HELLO, "requests": ["read", "write", "members"]})
 STEPS: list[dict[str, Any]] = [

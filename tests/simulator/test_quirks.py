@@ -6,10 +6,10 @@ from dataclasses import replace
 
 import pytest
 
-from capsize.campaign.testbeds.simulated import simulated_testbed
 from capsize.cli import invoke
 from capsize.errors import UsageError
 from capsize.simulator.generator import FIRST_QUIRK_SEED
+from capsize.suite.testbeds.simulated import simulated_testbed
 
 SEEDS = range(FIRST_QUIRK_SEED - 20, FIRST_QUIRK_SEED + 100)
 

@@ -10,15 +10,15 @@ from unittest.mock import patch
 
 import pytest
 
-from capsize.campaign.testbeds.scripts import load_scripts, plain_trials, played, promising, trials_of
-from capsize.campaign.testbeds.simulated import SimulatedCore, close, driver, simulated_testbed
-from capsize.campaign.trial import Trial
 from capsize.cli import invoke
 from capsize.errors import UsageError
 from capsize.simulator.scripts.parser import OLD_NAMES, all_scripts, own_scripts, parse
 from capsize.simulator.scripts.player import Scripted
 from capsize.simulator.scripts.single_faults import SYNC_FAILS
 from capsize.simulator.world import World
+from capsize.suite.testbeds.scripts import load_scripts, plain_trials, played, promising, trials_of
+from capsize.suite.testbeds.simulated import SimulatedCore, close, driver, simulated_testbed
+from capsize.suite.trial import Trial
 
 
 def core(*mutants: str, **settings: str) -> SimulatedCore:

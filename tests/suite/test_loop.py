@@ -2,9 +2,9 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 
-from capsize.campaign.workers import InProcess
 from capsize.run.interrupts import Interruption
 from capsize.suite.loop import Supply, play
+from capsize.suite.workers import InProcess
 
 
 @dataclass(frozen=True)

@@ -6,9 +6,9 @@ from collections.abc import Generator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 
-from capsize.campaign.testbeds.simulated import SimulatedCore, close
-from capsize.campaign.trial import Trial, TrialResult
 from capsize.simulator.coverage.counters import Counters, collect_counters
+from capsize.suite.testbeds.simulated import SimulatedCore, close
+from capsize.suite.trial import Trial, TrialResult
 
 
 @contextmanager

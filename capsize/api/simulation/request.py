@@ -11,15 +11,15 @@ from typing import Any
 
 from capsize.api.listener import Listener
 from capsize.api.run_config import parse_faults, seed_or_random
-from capsize.campaign.testbeds.scripts import in_turn, load_scripts, names_file, playable_scripts, trials_of
-from capsize.campaign.testbeds.simulated import SimulatedCore, simulated_testbed
-from capsize.campaign.trial import ScriptTrial, Trial, read_trial
 from capsize.cluster.loading.find import load
 from capsize.config import check_between, parse_options
 from capsize.credentials import refuse_masked
 from capsize.errors import UsageError
 from capsize.raft.mutants import UnknownMutant, find
 from capsize.simulator.nemesis import load as load_schedule
+from capsize.suite.testbeds.scripts import in_turn, load_scripts, names_file, playable_scripts, trials_of
+from capsize.suite.testbeds.simulated import SimulatedCore, simulated_testbed
+from capsize.suite.trial import ScriptTrial, Trial, read_trial
 
 REFERENCE = "raft"
 """The value of `core` that stands for the reference Raft."""
@@ -78,7 +78,7 @@ class Request:
         given["faults"] = None if self.faults is None else parse_faults(self.faults)
         if not self.system:
             return simulated_testbed(self.core, fixed=settings, **given)
-        from capsize.campaign.testbeds.library import simulated_library
+        from capsize.suite.testbeds.library import simulated_library
 
         own = {name: value for name, value in settings.items() if name in load(self.system).options}
         fixed = {name: value for name, value in settings.items() if name not in own}

@@ -7,12 +7,12 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from capsize.analysis.simulation.applied_checks import DEADLINES, LABELS, LIVENESS, REASONS, REFERENCE_REASONS, SAFETY
-from capsize.campaign.hunt.never_succeeded import NeverSucceeded
-from capsize.campaign.testbeds.diagnosed import Diagnosed
-from capsize.campaign.trial import ScriptTrial, Trial, TrialResult
 from capsize.diagnosis.catalog import anomaly_name
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict, validity_name
+from capsize.hunt.never_succeeded import NeverSucceeded
 from capsize.report.ci_result import Result
+from capsize.suite.testbeds.diagnosed import Diagnosed
+from capsize.suite.trial import ScriptTrial, Trial, TrialResult
 from capsize.text.formatting import count
 from capsize.text.wrapping import wrapped
 

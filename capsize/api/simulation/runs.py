@@ -25,16 +25,6 @@ from capsize.api.result import Result
 from capsize.api.simulation.coverage import DriverPerGroup, measuring, reset
 from capsize.api.simulation.request import REFERENCE, Request
 from capsize.api.simulation.results import Results
-from capsize.campaign.batches import group_size, in_groups
-from capsize.campaign.testbeds.fingerprint import why_gone
-from capsize.campaign.testbeds.simulated import (
-    DEPENDS_ON_IDS,
-    SimulatedCore,
-    close,
-    show_driver_stderr,
-)
-from capsize.campaign.trial import TRIAL, Trial, TrialResult, read_trial
-from capsize.campaign.workers import open_workers
 from capsize.class_loader import name_of
 from capsize.class_loader.scope import isolated
 from capsize.diagnosis.catalog import anomaly_name
@@ -43,6 +33,16 @@ from capsize.history.output_files import Output
 from capsize.history.store import link_latest, make_store, new_folder, read_json, store_errors
 from capsize.run.interrupts import EndedEarly, Interrupted, interruptible
 from capsize.simulator.coverage.summary import Coverage
+from capsize.suite.batches import group_size, in_groups
+from capsize.suite.testbeds.fingerprint import why_gone
+from capsize.suite.testbeds.simulated import (
+    DEPENDS_ON_IDS,
+    SimulatedCore,
+    close,
+    show_driver_stderr,
+)
+from capsize.suite.trial import TRIAL, Trial, TrialResult, read_trial
+from capsize.suite.workers import open_workers
 from capsize.text.formatting import count
 
 RUNS = "simulate"

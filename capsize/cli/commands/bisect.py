@@ -14,24 +14,24 @@ from typing import Any
 
 import click
 
-from capsize.campaign.bisect import Bisected, Bisection
-from capsize.campaign.finding.changed_scenarios import for_this_release
-from capsize.campaign.finding.confirmation import MAX_DOUBTFUL
-from capsize.campaign.finding.outcome import Outcome
-from capsize.campaign.finding.replay import repeat as repeat_finding
-from capsize.campaign.finding.replay import with_changes
-from capsize.campaign.finding.reproducer import RealReproducer
-from capsize.campaign.finding.sources import read_finding
-from capsize.campaign.workers import open_workers
 from capsize.cli import options
 from capsize.cli.progress import Progress
 from capsize.cluster.loading.find import load, make
 from capsize.config import parse_options
 from capsize.errors import UsageError
+from capsize.finding.bisect import Bisected, Bisection
+from capsize.finding.changed_scenarios import for_this_release
+from capsize.finding.confirmation import MAX_DOUBTFUL
+from capsize.finding.outcome import Outcome
+from capsize.finding.replay import repeat as repeat_finding
+from capsize.finding.replay import with_changes
+from capsize.finding.reproducer import RealReproducer
+from capsize.finding.sources import read_finding
 from capsize.history import store as files
 from capsize.masking import masked
 from capsize.run.interrupts import interruptible
 from capsize.run.plan.upgrade import option_value
+from capsize.suite.workers import open_workers
 
 RUNS = "bisect"
 MEMORY = "bisect.json"

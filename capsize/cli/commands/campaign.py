@@ -16,7 +16,6 @@ from capsize.analysis.coverage_gaps import Note, find_common_gaps
 from capsize.api import ci_output
 from capsize.api.run_config import parse_faults, run_config
 from capsize.api.run_delivery import RunDelivery
-from capsize.campaign.workers import open_workers
 from capsize.cli import options
 from capsize.cli.campaign_text import ending, run_line, table
 from capsize.cli.run_output import RunOutput, as_data
@@ -33,6 +32,7 @@ from capsize.suite.preparation import Preparation
 from capsize.suite.runs import Runs
 from capsize.suite.selection import Selection
 from capsize.suite.suite import Suite
+from capsize.suite.workers import open_workers
 
 VARIED = ("workload", "concurrency", "rate")
 """What differs between the runs of a campaign if the user names neither it nor the faults."""

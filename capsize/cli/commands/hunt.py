@@ -17,19 +17,6 @@ from typing import Any
 import click
 
 from capsize.api.run_config import run_config
-from capsize.campaign.finding.reproducer import RealReproducer
-from capsize.campaign.hunt.fault_runs import list_outages
-from capsize.campaign.hunt.finding import UNCONFIRMED_FIX, HuntFinding
-from capsize.campaign.hunt.focus import Focus
-from capsize.campaign.hunt.folder import claim_folder
-from capsize.campaign.hunt.scenario_runs import ScenarioRuns
-from capsize.campaign.hunt.session import Hunt
-from capsize.campaign.hunt.supply import Limits, run_hunt
-from capsize.campaign.testbeds.library import with_library
-from capsize.campaign.testbeds.real_nodes import RealNodes, real_nodes
-from capsize.campaign.testbeds.simulated import DEPENDS_ON_IDS, simulated_testbed
-from capsize.campaign.testbeds.testbed import Testbed
-from capsize.campaign.workers import open_workers
 from capsize.cli import options
 from capsize.cli.progress import Progress
 from capsize.cluster.backends.choose import backend_for, backend_for_run
@@ -38,12 +25,25 @@ from capsize.cluster.loading.find import load, make
 from capsize.config import DEFAULT, RunConfig, flag_of
 from capsize.diagnosis.preemptions import PREEMPTED
 from capsize.errors import CapsizeError, UsageError
+from capsize.finding.reproducer import RealReproducer
 from capsize.history import store
+from capsize.hunt.fault_runs import list_outages
+from capsize.hunt.finding import UNCONFIRMED_FIX, HuntFinding
+from capsize.hunt.focus import Focus
+from capsize.hunt.folder import claim_folder
+from capsize.hunt.scenario_runs import ScenarioRuns
+from capsize.hunt.session import Hunt
+from capsize.hunt.supply import Limits, run_hunt
 from capsize.nemesis.faults.preemption import Preempt
 from capsize.report.stored_run import StoredRun
 from capsize.run.interrupts import interruptible
 from capsize.run.plan.planner import prepare_system
 from capsize.run.plan.upgrade import blaming_then, make_upgraded
+from capsize.suite.testbeds.library import with_library
+from capsize.suite.testbeds.real_nodes import RealNodes, real_nodes
+from capsize.suite.testbeds.simulated import DEPENDS_ON_IDS, simulated_testbed
+from capsize.suite.testbeds.testbed import Testbed
+from capsize.suite.workers import open_workers
 from capsize.suite.workload_check import describe, find_unusable
 from capsize.text.formatting import count
 from capsize.text.progress_lines import backend_line, left_out_line
@@ -120,7 +120,7 @@ def hunt(
         open_workers(workers, progress.log, clusters=clusters, overbook=True) as pool,
     ):
         if simulated:
-            from capsize.campaign.batches import Groups, group_size
+            from capsize.suite.batches import Groups, group_size
 
             testbed, why = _simulator(core, config, given, progress.log)
             pool = Groups(pool, max_size=group_size(core or config.system))

@@ -10,7 +10,6 @@ from pathlib import Path
 
 import click
 
-from capsize.campaign.workers import open_workers
 from capsize.cli import options
 from capsize.config import RunConfig
 from capsize.errors import UsageError, no_such
@@ -18,6 +17,7 @@ from capsize.raft.mutants import catalogue, find
 from capsize.run.origin.provenance import commit
 from capsize.selftest.simulated_score import CLEAN, SimulatedScore, all_names, directed_words, score
 from capsize.simulator.scripts.parser import all_scripts, named_script
+from capsize.suite.workers import open_workers
 
 BACKENDS = ("docker", "local")
 

@@ -11,21 +11,21 @@ import click
 
 from capsize.api import replaying
 from capsize.api.stored import Run
-from capsize.campaign.finding.confirmation import Replay
-from capsize.campaign.finding.outcome import are_related, related_anomalies
-from capsize.campaign.finding.rate import Tally
-from capsize.campaign.finding.replay import with_changes
-from capsize.campaign.finding.replay_output import replay_as_data, replay_as_text
-from capsize.campaign.finding.sources import leading_anomaly
-from capsize.campaign.finding.stored_run import finding_to_repeat
-from capsize.campaign.testbeds.alarms import anomaly_names
 from capsize.cli import options
 from capsize.cli.commands.shrink import shrink_and_print
 from capsize.cli.run_output import RunOutput
 from capsize.config import parse_options
 from capsize.diagnosis.catalog import anomaly_name
 from capsize.errors import UsageError
+from capsize.finding.confirmation import Replay
+from capsize.finding.outcome import are_related, related_anomalies
+from capsize.finding.rate import Tally
+from capsize.finding.replay import with_changes
+from capsize.finding.replay_output import replay_as_data, replay_as_text
+from capsize.finding.sources import leading_anomaly
+from capsize.finding.stored_run import finding_to_repeat
 from capsize.history import store as files
+from capsize.suite.testbeds.alarms import anomaly_names
 
 
 @click.command("replay")

@@ -13,24 +13,24 @@ from typing import Any
 
 import click
 
-from capsize.campaign.finding.file import FILE, Finding
-from capsize.campaign.finding.issue import write_up
-from capsize.campaign.finding.rate import Tally
-from capsize.campaign.finding.replay import with_changes
-from capsize.campaign.finding.reproducer import RealReproducer
-from capsize.campaign.finding.sources import (
-    read_finding,
-)
-from capsize.campaign.finding.text import cost_sentence, facts_of, rate_sentence
-from capsize.campaign.shrink.destination import Destination
-from capsize.campaign.shrink.session import Shrinking
-from capsize.campaign.shrink.source import failure_in, fresh_failure, stored_failure
-from capsize.campaign.shrink.tries import tally_of
 from capsize.cli import options
 from capsize.cli.progress import Progress
 from capsize.config import parse_options
 from capsize.credentials import lacking
 from capsize.errors import UsageError
+from capsize.finding.file import FILE, Finding
+from capsize.finding.issue import write_up
+from capsize.finding.rate import Tally
+from capsize.finding.replay import with_changes
+from capsize.finding.reproducer import RealReproducer
+from capsize.finding.shrink.destination import Destination
+from capsize.finding.shrink.session import Shrinking
+from capsize.finding.shrink.source import failure_in, fresh_failure, stored_failure
+from capsize.finding.shrink.tries import tally_of
+from capsize.finding.sources import (
+    read_finding,
+)
+from capsize.finding.text import cost_sentence, facts_of, rate_sentence
 from capsize.history import store as files
 from capsize.masking import masked
 from capsize.text.formatting import count, terminal_line

@@ -11,14 +11,14 @@ import pytest
 from again import expect_same_verdict
 
 from capsize.analysis.analyze import check_stored_run
-from capsize.campaign.testbeds.alarms import anomaly_names
-from capsize.campaign.testbeds.scripts import plain_trials
-from capsize.campaign.testbeds.simulated import close, simulated_testbed
-from capsize.campaign.trial import Trial
 from capsize.cli import invoke
 from capsize.errors import StoreError
 from capsize.history.verdict import Verdict
 from capsize.simulator.scripts.parser import named_script
+from capsize.suite.testbeds.alarms import anomaly_names
+from capsize.suite.testbeds.scripts import plain_trials
+from capsize.suite.testbeds.simulated import close, simulated_testbed
+from capsize.suite.trial import Trial
 
 TESTS = Path(__file__).parents[2]
 CORE = """

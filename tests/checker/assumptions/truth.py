@@ -15,7 +15,6 @@ from functools import cached_property
 from typing import Any
 from unittest.mock import patch
 
-from capsize.campaign.testbeds.simulated import simulated_testbed
 from capsize.checker.assumptions.fit import Attempt, Fit
 from capsize.checker.assumptions.table import try_assumptions
 from capsize.checker.budget import Budget
@@ -30,6 +29,7 @@ from capsize.raft.state_machine import StateMachine
 from capsize.simulator.batch import SideBySide
 from capsize.simulator.clients import Clients
 from capsize.simulator.drivers.reference import ReferenceRaft
+from capsize.suite.testbeds.simulated import simulated_testbed
 
 Executed = tuple[tuple[str, bool], ...]
 """The requests on one key in the order of their execution, each with whether it wrote."""

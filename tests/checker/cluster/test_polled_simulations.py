@@ -4,7 +4,6 @@ from types import SimpleNamespace
 
 import pytest
 
-from capsize.campaign.testbeds.simulated import simulated_testbed
 from capsize.checker.budget import Budget
 from capsize.checker.cluster.polled_status import PolledState
 from capsize.cluster.cluster import Poll
@@ -14,6 +13,7 @@ from capsize.raft.quirks import catalogue
 from capsize.run.monitors.status_poller import POLL_S, StatusPoller
 from capsize.simulator.batch import SideBySide
 from capsize.simulator.drivers.reference import ReferenceRaft
+from capsize.suite.testbeds.simulated import simulated_testbed
 
 pytestmark = pytest.mark.slow
 FIELDS = ("node", "role", "term", "vote", "leader", "commit_index", "applied_index", "last_index", "base_index")

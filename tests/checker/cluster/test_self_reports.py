@@ -8,7 +8,7 @@ import pytest
 
 from capsize.analysis.analyze import check_stored_run
 from capsize.analysis.ignoring import Ignored, finding_name
-from capsize.campaign.finding.outcome import are_related
+from capsize.finding.outcome import are_related
 from capsize.history.verdict import Axis
 from capsize.report.text import render
 from capsize.trace.logs.last_error import from_last_error, last_error

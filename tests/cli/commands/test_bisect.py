@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from capsize.campaign.finding.file import Finding
-from capsize.campaign.finding.reproducer import RealReproducer
 from capsize.cli import invoke
 from capsize.config import RunConfig
+from capsize.finding.file import Finding
+from capsize.finding.reproducer import RealReproducer
 from capsize.nemesis.schedule import Schedule
 
 

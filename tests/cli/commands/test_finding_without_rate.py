@@ -4,16 +4,16 @@ from pathlib import Path
 
 import pytest
 
-from capsize.campaign.finding.file import Finding
-from capsize.campaign.finding.outcome import Outcome
-from capsize.campaign.finding.rate import Tally
-from capsize.campaign.finding.replay import replay_finding
-from capsize.campaign.finding.reproducer import RealReproducer
-from capsize.campaign.shrink.destination import Destination
-from capsize.campaign.shrink.session import Shrinking
-from capsize.campaign.shrink.tries import Try
 from capsize.cli.commands.shrink import _as_text
 from capsize.config import RunConfig
+from capsize.finding.file import Finding
+from capsize.finding.outcome import Outcome
+from capsize.finding.rate import Tally
+from capsize.finding.replay import replay_finding
+from capsize.finding.reproducer import RealReproducer
+from capsize.finding.shrink.destination import Destination
+from capsize.finding.shrink.session import Shrinking
+from capsize.finding.shrink.tries import Try
 from capsize.nemesis.schedule import Schedule
 
 CLEAN, DOUBTFUL, FAILURE = Outcome(), Outcome(doubt="kill never landed"), Outcome(related=("stale-read",))
@@ -43,6 +43,6 @@ def test_shrink_says_what_its_tries_showed(tmp_path, tally, outcomes, headline):
 @pytest.mark.parametrize(("tally", "warns"), [(Tally(), True), (Tally(0, 10), True), (Tally(9, 10), False)])
 def test_replay_warns_before_its_first_run(tmp_path, monkeypatch, tally, warns):
     lines = []
-    monkeypatch.setattr("capsize.campaign.finding.replay._Session.run_real", lambda self: lines.append("run"))
+    monkeypatch.setattr("capsize.finding.replay._Session.run_real", lambda self: lines.append("run"))
     replay_finding(finding_with(tally), tmp_path / "store", workers="1", log=lines.append)
     assert any("cannot confirm a fix" in line for line in lines[: lines.index("run")]) is warns

@@ -8,16 +8,16 @@ from pathlib import Path
 import pytest
 
 from capsize import credentials
-from capsize.campaign.finding.file import Finding
-from capsize.campaign.finding.replay import with_changes
-from capsize.campaign.finding.reproducer import RealReproducer
-from capsize.campaign.finding.sources import read_finding
-from capsize.campaign.hunt.folder import choose_folder
-from capsize.campaign.testbeds.simulated import close_drivers
 from capsize.cli import invoke
 from capsize.config import RunConfig, parse_options
 from capsize.errors import UsageError
+from capsize.finding.file import Finding
+from capsize.finding.replay import with_changes
+from capsize.finding.reproducer import RealReproducer
+from capsize.finding.sources import read_finding
+from capsize.hunt.folder import choose_folder
 from capsize.nemesis.schedule import Schedule
+from capsize.suite.testbeds.simulated import close_drivers
 
 URL = "db://hunter2@local"
 PRIMARY = (Path(__file__).parents[2] / "fakes" / "primary_core.py").read_text()

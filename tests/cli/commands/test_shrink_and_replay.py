@@ -12,8 +12,8 @@ from xml.etree import ElementTree
 import pytest
 from retry import Inconclusive, expect_exit
 
-from capsize.campaign.finding.sources import read_finding
 from capsize.cli import invoke
+from capsize.finding.sources import read_finding
 
 TOP = Path(__file__).parents[3]
 BUG, REPAIR = re.search(r"```diff\n-(.*)\n\+(.*)", (TOP / "docs" / "tutorial.md").read_text()).groups()
@@ -43,7 +43,7 @@ def shrink_until_frequent(folder):
 @pytest.mark.long
 def test_a_simulated_failure_takes_the_same_way(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("capsize.campaign.testbeds.simulated_shrinker.MAX_TRIES", 10)
+    monkeypatch.setattr("capsize.suite.testbeds.simulated_shrinker.MAX_TRIES", 10)
     trial = TOP / "tests" / "golden" / "trials" / "vote.no_fsync.json"
     assert invoke(["simulate", "--trial", str(trial), "--store", "store"]) == 1
     assert invoke(["shrink", "store/latest", "--out", "tests/bug.json"]) == 0

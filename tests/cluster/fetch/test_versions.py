@@ -7,12 +7,12 @@ from typing import Any
 
 import pytest
 
-from capsize.campaign.finding.sources import config_of
 from capsize.cluster.fetch import debian
 from capsize.cluster.loading.find import make
 from capsize.cluster.systems import dqlite, ovsdb
 from capsize.cluster.systems.etcd import Etcd
 from capsize.errors import UsageError
+from capsize.finding.sources import config_of
 
 
 def cached_from_debian(cache: Path, package: str, version: str, program: str) -> None:

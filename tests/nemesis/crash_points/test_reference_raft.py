@@ -6,9 +6,9 @@ from dataclasses import replace
 import pytest
 from retry import Inconclusive, expect_verdict
 
-from capsize.campaign.finding.recorded_schedule import read_timeline
 from capsize.config import RunConfig
 from capsize.history.cluster.crash_points import KnownPoints, crashes_of, operation_of
+from capsize.history.cluster.stored_timeline import read_timeline
 from capsize.nemesis.crash_points.steps import generate_crashes
 from capsize.nemesis.faults import FAULTS
 from capsize.nemesis.schedule import Schedule

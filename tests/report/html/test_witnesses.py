@@ -21,13 +21,13 @@ from truth_of_pictures import diagrams, traces_of, untrue_in_diagram, untrue_in_
 from truth_of_scene import untrue
 from watched import Watched, watched
 
-from capsize.campaign.trial import Trial
 from capsize.history.columns import History
 from capsize.nemesis.faults.disk import PauseDisk, PowerLoss
 from capsize.nemesis.schedule import Schedule, Step
 from capsize.raft.mutants import catalogue
 from capsize.report.html.page import render
 from capsize.report.html.sequence.selection import Traces, around_operations
+from capsize.suite.trial import Trial
 from capsize.trace.events import TraceEvent
 from capsize.trace.node_timeline import node_timelines
 from capsize.trace.reader import read_events

@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 
 from capsize.analysis.coverage_point import CoveragePoint
-from capsize.campaign.hunt.generated_plays import GeneratedPlays
 from capsize.errors import StoreError
+from capsize.hunt.generated_plays import GeneratedPlays
 from capsize.nemesis.parts import Combination
 from capsize.report.serve.confined import Confined
 from capsize.report.serve.hunts import hunt_page, hunts, matrix

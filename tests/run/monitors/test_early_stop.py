@@ -14,14 +14,13 @@ from fake_cluster import World
 from retry import expect_verdict
 
 from capsize.analysis.analyze import check_stored_run
-from capsize.campaign.finding.outcome import observe
-from capsize.campaign.trial import Trial, TrialResult
 from capsize.checker.checker import safety_verdict
 from capsize.checker.linearizability import Linearizability
 from capsize.checker.models import CasRegister, Counter
 from capsize.cli import invoke
 from capsize.cluster.agent.polling import wait_until
 from capsize.config import RunConfig
+from capsize.finding.outcome import observe
 from capsize.history import load_history
 from capsize.history.clock import MonotonicClock
 from capsize.history.operation import Invocation
@@ -32,6 +31,7 @@ from capsize.run.monitors import early_stop
 from capsize.run.monitors.early_stop import EarlyStop
 from capsize.run.phases import load_phase
 from capsize.run.phases.ending import Ending
+from capsize.suite.trial import Trial, TrialResult
 from tests.run.test_runner import execute
 
 

@@ -9,13 +9,13 @@ from types import SimpleNamespace
 
 import pytest
 
-from capsize.campaign.finding.confirmation import Replay
-from capsize.campaign.finding.file import Finding
-from capsize.campaign.finding.replay_output import sentences_of
-from capsize.campaign.finding.reproducer import SimulatedReproducer
 from capsize.cluster.loading.find import make
 from capsize.cluster.network import attach
 from capsize.cluster.node import Command
+from capsize.finding.confirmation import Replay
+from capsize.finding.file import Finding
+from capsize.finding.replay_output import sentences_of
+from capsize.finding.reproducer import SimulatedReproducer
 from capsize.run.origin.fingerprint import (
     digest_of,
     fingerprint_of_cluster,

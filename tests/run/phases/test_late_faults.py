@@ -9,9 +9,9 @@ import pytest
 from by_hand import without_last_elections
 from fake_cluster import World, cluster_of
 
-from capsize.campaign.finding.sources import config_of
 from capsize.config import LOAD_KEY, MAX_DEFAULT_LOAD_S, RunConfig
 from capsize.errors import Refused
+from capsize.finding.sources import config_of
 from capsize.history import store
 from capsize.run import runner
 from capsize.run.phases import load_phase

@@ -6,7 +6,6 @@ from pathlib import Path
 import pytest
 from fake_cluster import World, cluster_of
 
-from capsize.campaign.testbeds.real_nodes import RealNodes
 from capsize.cluster.backends.backend import CAPABILITIES
 from capsize.cluster.systems.etcd import Etcd
 from capsize.cluster.systems.raft import ReferenceRaft
@@ -14,6 +13,7 @@ from capsize.config import RunConfig
 from capsize.errors import Refused
 from capsize.run.plan.planner import explain_left_out, plan_for_backend, plan_for_running_servers, plan_run
 from capsize.run.plan.setup import Setup, Traits
+from capsize.suite.testbeds.real_nodes import RealNodes
 from capsize.workloads.register import Registers
 
 

@@ -9,13 +9,13 @@ import pytest
 from fake_cluster import FakeBackend, World
 from fake_releases import ADAPTER
 
-from capsize.campaign.testbeds.real_nodes import CHOICES, RealNodes
 from capsize.cli.invocation import invoke
 from capsize.config import DEFAULT, RunConfig
 from capsize.errors import Refused, UsageError
 from capsize.nemesis.schedule import Schedule, parse
 from capsize.run.plan.planner import list_default_faults, plan_for_backend, plan_run, prepare_systems
 from capsize.suite.campaign import matrix
+from capsize.suite.testbeds.real_nodes import CHOICES, RealNodes
 
 BACKEND: Any = FakeBackend(World(3))
 

@@ -10,7 +10,6 @@ from typing import Any
 import pytest
 
 from capsize.analysis.ignoring import names_of
-from capsize.campaign.testbeds.simulated_store import keep
 from capsize.errors import AdapterError
 from capsize.report.html.page import write_html
 from capsize.report.issue import issue_text
@@ -19,6 +18,7 @@ from capsize.simulator.checks.violations import MAX_CAUSES, MAX_TEXT, parse_viol
 from capsize.simulator.drivers.core import About, Answer, Event
 from capsize.simulator.run import Run
 from capsize.simulator.settings import Load, Settings
+from capsize.suite.testbeds.simulated_store import keep
 
 
 def pinging(event: Event) -> dict[str, Any]:

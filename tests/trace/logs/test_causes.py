@@ -3,8 +3,8 @@
 import pytest
 
 from capsize.analysis.ignoring import Ignored, finding_name
-from capsize.campaign.finding.outcome import related_anomalies
 from capsize.checker.cluster.crashed import check_crashes
+from capsize.finding.outcome import related_anomalies
 from capsize.history.columns import History
 from capsize.trace.logs.causes import PYTHON_LINK
 from capsize.trace.logs.last_error import from_last_error, last_error

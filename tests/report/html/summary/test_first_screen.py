@@ -14,8 +14,8 @@ import pytest
 from simulated import keep
 from stored_trials import stored_run
 
-from capsize.campaign.finding.issue import open_report_with
 from capsize.diagnosis.root_cause.violations import KINDS
+from capsize.finding.issue import open_report_with
 from capsize.history.store import read_json, write_json
 from capsize.report.html.page import SCRIPTS, render, write_html
 from capsize.report.html.sources import TEMPLATES

@@ -1,1 +1,0 @@
-"""Many runs: campaigns, hunts, shrinking and bisecting."""

@@ -1,0 +1,65 @@
+"""The report and issue.md of a finding. They show its simplest failure, and add what only several runs can tell."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+from capsize.diagnosis.cause.sentences import general_clause
+from capsize.finding.file import FILE, Finding
+from capsize.finding.text import facts_of, rate_sentence
+from capsize.history import store
+from capsize.history.formats import read_history
+from capsize.history.verdict import Verdict
+from capsize.report.issue import Repetition, issue_text, write_issue
+from capsize.report.stored_run import FINDING, StoredRun
+from capsize.text.markdown import with_code
+
+
+def write_up(finding: Finding, run: Path) -> None:
+    """Let the report and the issue of a run be about the finding that the run shows."""
+    from capsize.report.html.page import write_html
+
+    open_report_with(finding.anomaly, run)
+    store.write_text(run / store.ISSUE, issue_of(finding, run))
+    with store.store_errors(run, "write the report"):
+        write_html(run)
+
+
+def issue_of(finding: Finding, run: Path, notes: str = "") -> str:
+    """Return the issue in Markdown, with the finding's file. `notes` opens the section on its rate."""
+    facts = [rate_sentence(finding), *(f"{label}: {text}" for label, text in facts_of(finding))]
+    how_often = "\n".join([notes, "", *(f"- {with_code(fact)}" for fact in facts)]).strip()
+    beside_system, _ = finding.reproducer.anchored(finding.directory)
+    repetition = Repetition(f"capsize replay {FILE}", FILE, finding.to_text(beside_system).rstrip())
+    cause, run = general_clause(finding.causes[0]) if finding.causes else None, run.absolute()
+    with finding.in_directory():
+        return issue_text(run, repetition=repetition, how_often=how_often, cause=cause)
+
+
+def open_report_with(anomaly: str, folder: Path) -> None:
+    """Let the report of a run open with this anomaly, not with another one."""
+    run = StoredRun.read(folder)
+    if run.problems or run.facts.get(FINDING) == anomaly or not (folder / store.REPORT).is_file():
+        return
+    metadata = {**run.facts, FINDING: anomaly}
+    store.write_json(folder / store.RUN, metadata)
+    if StoredRun.read(folder).root_cause != run.root_cause:
+        from capsize.report.html.page import write_html
+
+        with store.store_errors(folder, "write the report"):
+            _diagnose_again(folder, run.verdict, metadata)
+            if (folder / store.ISSUE).is_file():
+                write_issue(folder)
+            write_html(folder)
+
+
+def _diagnose_again(folder: Path, verdict: Verdict, metadata: Mapping[str, Any]) -> None:
+    """Replace the diagnosis in verdict.json: it is about the anomaly that the report opens with."""
+    from capsize.diagnosis.diagnose import with_diagnosis
+
+    diagnosis = with_diagnosis(verdict, read_history(folder / store.HISTORY), folder, metadata).diagnosis
+    if diagnosis is not None:
+        stored = store.read_json(folder / store.VERDICT)
+        store.write_json(folder / store.VERDICT, {**stored, "diagnosis": [line.to_json() for line in diagnosis]})

@@ -1,0 +1,157 @@
+"""`capsize shrink`: runs the search for one stored run, and keeps the best finding on disk."""
+
+from __future__ import annotations
+
+import contextlib
+import shutil
+import time
+from collections.abc import Callable, Sequence
+from concurrent.futures import Future
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from capsize.finding.file import FILE, Finding
+from capsize.finding.outcome import Outcome, are_related
+from capsize.finding.rate import Tally
+from capsize.finding.reproducer import RealReproducer, SimulatedReproducer
+from capsize.finding.shrink import tries
+from capsize.finding.shrink.destination import Destination
+from capsize.finding.shrink.real_search import RealSearch, TryJob
+from capsize.finding.shrink.simulated_search import SimulatedSearch
+from capsize.finding.shrink.tries import Try, TryLog
+from capsize.finding.sources import finding_of_run
+from capsize.finding.time_limit import time_limit
+from capsize.history import store
+from capsize.run.interrupts import EndedEarly, Interruption
+from capsize.run.origin.provenance import commit
+from capsize.suite.loop import play
+from capsize.suite.testbeds.simulated import close_drivers
+from capsize.suite.trial import TrialResult
+from capsize.suite.workers import Workers
+from capsize.text.formatting import count
+from capsize.text.progress_lines import warning
+from capsize.version import __version__
+
+TRIES = "tries"
+"""The folder of the store for the tries. It is a store of its own, so `store/latest` stays the run that is shrunk."""
+RUNS = "runs"
+
+
+@dataclass(slots=True)
+class Shrinking:
+    """One session. Its paths are absolute; `finding` and `evidence` are the best result so far."""
+
+    run: Path
+    finding: Finding
+    out: Destination
+    root: Path
+    log: Callable[[str], object]
+    evidence: Path = field(init=False)
+    """The run with the simplest failure."""
+    tries: list[Try] = field(default_factory=list[Try])
+    """All tries on real nodes, also those of earlier sessions."""
+    new_tries: int = 0
+    others: dict[str, Path] = field(default_factory=dict[str, Path])
+    """The runs in which unrelated anomalies showed, by the anomaly."""
+    ended_by: str | None = None
+    """The signal or the limit that ended the search early."""
+    has_reproduced: bool = False
+    """Whether the program that is tested now has shown the anomaly in a fresh try, or in the simulated trial."""
+
+    def __post_init__(self) -> None:
+        self.evidence = self.run
+
+    @property
+    def _runs(self) -> Path:
+        return self.root / TRIES / self.run.name
+
+    def shrink(self, seconds: float, workers: str, *, accept: Tally | None = None) -> None:
+        """Search until nothing is left to try, the time is over, or a signal comes."""
+        reproducer = self.finding.reproducer
+        store.make_store(self.root)
+        with self.finding.in_directory(), reproducer.open_workers(workers, self.log) as pool:
+            if isinstance(reproducer, SimulatedReproducer):
+                self._shrink_simulated(reproducer, seconds, pool)
+            else:
+                self._shrink_real(reproducer, seconds, pool, accept)
+
+    @property
+    def kept_earlier(self) -> bool:
+        """Whether the file still has the finding of an earlier session, because this one found nothing better."""
+        return self.finding is self.out.earlier
+
+    def _shrink_real(self, reproducer: RealReproducer, seconds: float, workers: Workers, accept: Tally | None) -> None:
+        about = {"scenario": reproducer.to_json(), "anomaly": self.finding.anomaly, "capsize": [__version__, commit()]}
+        log = TryLog(self.run / tries.FILE, about=about)
+        if log.tries:
+            self.log(f"continue  after {count(len(log.tries), 'earlier try', 'earlier tries')}")
+        fixed, original = reproducer.split()
+        testbed, runs = fixed.testbed(self._runs, RUNS), self._runs / RUNS
+        real = RealSearch(self.finding, self.run, original, testbed, runs, log, accept=accept)
+        self.save(real)
+        with time_limit(seconds, workers) as interruption:
+            play(_Tries(self, real, seconds, time.monotonic() + seconds, interruption), workers, interruption)
+        self.ended_by = interruption.by or None
+
+    def save(self, real: RealSearch) -> None:
+        """Take the best result of the tries so far."""
+        concluded, failure = real.conclusion()
+        self.finding, self.has_reproduced = self.out.offer(concluded), concluded.tally.came_back > 0
+        self.tries = real.search.log.tries
+        folder = self._runs / RUNS / failure.outcome.run
+        self.evidence = folder if folder.is_dir() else self.run
+
+    def keep_or_remove(self, outcome: Outcome) -> None:
+        """Remove the run of a try, unless it shows the anomaly, or is the first to show another one."""
+        if outcome.came_back or not outcome.run:
+            return
+        folder = self._runs / RUNS / outcome.run
+        new = [name for name in outcome.unrelated if not any(are_related(name, known) for known in self.others)]
+        if new:
+            self.others[new[0]] = folder
+            finding_of_run(folder, new[0]).write(folder / FILE)
+        else:
+            shutil.rmtree(folder, ignore_errors=True)
+
+    def _shrink_simulated(self, reproducer: SimulatedReproducer, seconds: float, workers: Workers) -> None:
+        close_drivers()
+        testbed = reproducer.testbed(self.root, TRIES)
+        search = SimulatedSearch(testbed, self.finding, self.out, self.log)
+        self.has_reproduced = search.resume()
+        if self.has_reproduced:
+            with time_limit(seconds, workers) as interruption, contextlib.suppress(EndedEarly):
+                search.run(workers, seconds)
+            self.ended_by = interruption.by or None
+        self.finding = search.saved
+        if self.has_reproduced and not self.kept_earlier:
+            trial, self.evidence = self.finding.reproducer.trial, self._runs
+            testbed.keep(trial, self.evidence, testbed.command(trial, self.evidence))
+
+
+@dataclass(frozen=True, slots=True)
+class _Tries:
+    """The supply of tries on real nodes, for this many seconds."""
+
+    session: Shrinking
+    real: RealSearch
+    seconds: float
+    end_s: float
+    interruption: Interruption
+
+    def next_job(self, running: Sequence[TryJob]) -> TryJob | None:
+        return self.real.next_job(self.end_s - time.monotonic(), self.seconds, running)
+
+    def finish(self, job: TryJob, future: Future[TrialResult]) -> None:
+        if self.interruption.by:  # counting only the failures among the runs that were cut would raise the rate
+            return
+        session, planned, outcome = self.session, job.planned, self.real.outcome_of(future.result())
+        session.new_tries += 1
+        if self.real.search.record(planned, outcome):
+            session.log(warning("the tested program has changed, so the earlier tries no longer count"))
+        minutes, seconds = divmod(max(0, round(self.end_s - time.monotonic())), 60)
+        session.log(f"{planned.purpose:<9} {minutes}:{seconds:02} left · {planned.candidate}: {outcome}")
+        session.keep_or_remove(outcome)
+        session.save(self.real)
+
+    def tick(self, running: Sequence[TryJob]) -> None:
+        pass

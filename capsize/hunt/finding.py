@@ -1,0 +1,154 @@
+"""What a hunt keeps about a bug: an ordinary `Finding`, and how often the hunt has seen it.
+
+It has the name of the first anomaly in the first run that showed it. Every later run with that anomaly belongs to it,
+whatever else it shows, because one bug has many effects.
+
+findings/<name>/  finding.json  trial.json  schedule.json  shrink.json  issue.md
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from capsize.analysis.ignoring import finding_name
+from capsize.checker.liveness.stall import LEFT_BEHIND, STALLS
+from capsize.credentials import with_secrets
+from capsize.diagnosis.catalog import anomaly_name, meaning_of_finding
+from capsize.finding.file import FILE, Finding
+from capsize.finding.issue import issue_of, open_report_with
+from capsize.finding.rate import Tally
+from capsize.finding.sources import read_finding
+from capsize.history import store
+from capsize.report.stored_run import StoredRun
+from capsize.suite.trial import TRIAL, TrialResult
+from capsize.text.formatting import count, visible
+from capsize.text.markdown import inline
+
+TIMING_ANOMALIES = STALLS - {LEFT_BEHIND}
+"""Anomalies that a busy machine can also cause. All others are contradictions in the recorded history."""
+UNCONFIRMED_FIX = "gone from its own run, but fresh seeds have not confirmed a fix"
+
+
+@dataclass(slots=True, eq=False)
+class HuntFinding:
+    """A finding in its folder of a hunt. `first` showed it first, and `best` is its smallest failure."""
+
+    folder: Path
+    finding: Finding
+    first: TrialResult
+    best: TrialResult
+    runs: int = 0
+    """Runs of the hunt that showed it, without repetitions."""
+    other_anomalies: Counter[str] = field(default_factory=Counter[str])
+    """Other anomalies of those runs, with the number of runs."""
+    other_evidence: dict[str, str] = field(default_factory=dict[str, str])
+    """The first stored run of each of these. It is kept, because it may show another bug."""
+    confirmed: Tally = field(default_factory=Tally)
+    """How often it reproduced while it was shrunk."""
+    open: bool = True
+    """Whether there is more to shrink."""
+    gone: str | None = None
+    """Why its trial no longer shows it, if it does not."""
+    sentence: str = ""
+    """What went wrong."""
+
+    @property
+    def name(self) -> str:
+        """The name of the anomaly that all its runs have."""
+        return self.first.names[0]
+
+    def run(self, result: TrialResult) -> Path:
+        """Return the folder of one of its runs."""
+        return self.folder.parents[1] / (result.evidence or self.folder.name)
+
+    @property
+    def found_with(self) -> dict[str, str]:
+        """The fingerprint of its simulated testbed."""
+        return {"program": self.finding.fingerprint or "", "capsize": self.finding.capsize_digest or ""}
+
+    @property
+    def is_confirmed(self) -> bool:
+        """Whether it counts against the system. If a busy machine can explain its runs, it must reproduce first."""
+        is_certain = self.finding.exact or not TIMING_ANOMALIES.issuperset((self.name, *self.other_anomalies))
+        return not self.gone and (is_certain or self.confirmed.came_back > 0)
+
+    @property
+    def status(self) -> str:
+        """How often it reproduced, in a few words."""
+        tried, rate = self.confirmed, self.finding.tally
+        if self.gone or not tried.tries:
+            return self.gone or "not tried again yet"
+        if self.finding.exact:
+            return "reproduces each time" if tried.came_back else "did not reproduce"
+        if rate.tries:
+            return f"reproduced in {rate.came_back} of {count(rate.tries, 'run')}"
+        variants = count(tried.tries, "try", "tries")
+        return f"rate not measured yet; {tried.came_back} of {variants} failed while shrinking"
+
+    def write_up(self) -> None:
+        """Write all its files, and let the report of its smallest run open with it."""
+        run = self.run(self.best)
+        open_report_with(self.name, run)
+        self.sentence = _describe(self.name, run)
+        about = {"finding": self.name, "found_with": self.found_with} if self.finding.exact else {}
+        store.write_json(self.folder / TRIAL, self.best.trial.as_file() | about)
+        store.write_text(self.folder / store.SCHEDULE, self.best.trial.schedule.to_text())
+        self.save()
+        store.write_text(self.folder / store.ISSUE, issue_of(self.finding, run, " ".join(self._notes())))
+
+    def _notes(self) -> list[str]:
+        notes = [f"Seen in {count(self.runs, 'run')} of a hunt."]
+        if self.gone:
+            notes.append(f"**It is {self.gone}.**")
+        elif self.confirmed.tries and not self.finding.tally.tries and not self.finding.exact:
+            notes.append(f"While it was shrunk, {self.confirmed} tries failed.")
+        if others := ", ".join(f"{name} ({runs})" for name, runs in self.other_anomalies.most_common(8)):
+            notes.append(f"The same runs also showed: {inline(others)}. Whether they have the same cause is unknown.")
+        if self.other_evidence:
+            notes.append(f"They first showed in {inline(', '.join(sorted(set(self.other_evidence.values()))))}.")
+        return notes
+
+    def save(self) -> None:
+        """Write only finding.json: the keys of every finding, and those of the hunt."""
+        own = {
+            "name": self.name,
+            "sentence": self.sentence,
+            "status": self.status,
+            "runs": self.runs,
+            "beside": dict(self.other_anomalies),
+            "beside_runs": self.other_evidence,
+            "open": self.open,
+            "gone": self.gone or "",
+            "confirmed": [self.confirmed.came_back, self.confirmed.tries],
+            "first": self.first.to_json(),
+            "smallest": self.best.to_json(),
+        }
+        store.write_json(self.folder / FILE, self.finding.to_json(self.folder) | own)
+
+    @classmethod
+    def read(cls, folder: Path) -> HuntFinding:
+        """Return what `save` wrote."""
+        data = with_secrets(store.read_json(folder / FILE))
+        return cls(
+            folder,
+            read_finding(folder),
+            TrialResult.from_json(data["first"]),
+            TrialResult.from_json(data["smallest"]),
+            data["runs"],
+            Counter(data["beside"]),
+            data["beside_runs"],
+            Tally(*data["confirmed"]),
+            data["open"],
+            data["gone"] or None,
+            data["sentence"],
+        )
+
+
+def _describe(name: str, run: Path) -> str:
+    """Return what went wrong in a run, in one sentence, or else what the anomaly `name` means."""
+    for problem in StoredRun.read(run).root_cause.problems:
+        if problem.sentence and problem.sums_up and anomaly_name(finding_name(problem.lead)) == name:
+            return visible(problem.sentence, 300)
+    return meaning_of_finding(name)

@@ -1,0 +1,115 @@
+"""Generates the trials of a hunt, and counts the situations that they reach.
+
+A trial follows from the hunt's seed and its position in the hunt, so an interrupted hunt can generate it again. Each
+leaves some faults out and weighs the others anew: swarm testing (Groce et al., ISSTA 2012). On real nodes, `Focus`
+chooses instead.
+
+The results of 32 positions make a generation. Once it is complete, the hunt keeps only its counts.
+"""
+
+from __future__ import annotations
+
+import json
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+
+from capsize.analysis.coverage_point import CoveragePoint, point_of_count
+from capsize.seed import stream
+from capsize.suite.batches import RunsGroups
+from capsize.suite.testbeds.library import BATCH_SIZE, LIBRARY_SHARE, WithLibrary
+from capsize.suite.testbeds.testbed import Testbed
+from capsize.suite.trial import LibraryTrial, Trial, TrialResult
+from capsize.suite.workers import Task
+
+GENERATION_SIZE = 32
+FIRST_TRIALS = 16
+"""How many trials of a generation come from the testbed's `first_trials`, until these are used up."""
+
+Choose = Callable[[int, int], Trial]
+"""Returns the trial with this seed, given how many it has returned before in the hunt."""
+
+
+def as_stored(trial: Trial) -> Trial:
+    """Return a trial as it will be read from a file. There 1377 becomes 1377.0, which would change the trial's name."""
+    return Trial.from_json(json.loads(json.dumps(trial.to_json())))
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class NewTrial:
+    """A job that runs the trial at this position of the hunt."""
+
+    task: Task[Trial, TrialResult]
+    given: Trial
+    position: int
+
+
+@dataclass(frozen=True, slots=True)
+class _AsStored:
+    """The task for simulated trials. It leaves `as_stored` to the workers: one process cannot do that for dozens."""
+
+    testbed: RunsGroups
+
+    def execute(self, trial: Trial, /) -> TrialResult:
+        return self.execute_all([trial])[0]
+
+    def execute_all(self, trials: Sequence[Trial]) -> list[TrialResult]:
+        return self.testbed.execute_all(list(map(as_stored, trials)))
+
+
+class Search:
+    """The trials of the hunt with this seed. It writes `lines()` after each generation, and `restore` reads them."""
+
+    def __init__(self, seed: int, testbed: Testbed) -> None:
+        self.seed = seed
+        self.testbed = testbed
+        self.learned = 0
+        """Finished generations: the number of the next one."""
+        self.situations = Counter[CoveragePoint]()
+        """Every situation seen so far, with the number of trials that were in it."""
+
+    def job(self, position: int, choose: Choose | None = None) -> NewTrial:
+        """Return the job that runs `trial(…)`."""
+        trial = self.trial(position, choose)
+        if isinstance(self.testbed, RunsGroups):
+            return NewTrial(_AsStored(self.testbed), trial, position)
+        return NewTrial(self.testbed.testbed_for(trial), as_stored(trial), position)
+
+    def trial(self, position: int, choose: Choose | None = None) -> Trial:
+        """Return the trial at a position, counted from 0. `choose` replaces the testbed's random choice."""
+        generation, index = divmod(position, GENERATION_SIZE)
+        first = self._first_trials[generation * FIRST_TRIALS : (generation + 1) * FIRST_TRIALS]
+        if index < len(first):
+            return first[index]
+        seed = stream(self.seed, "trial", generation, index - len(first)).getrandbits(48)
+        share = LIBRARY_SHARE if isinstance(self.testbed, WithLibrary) else 0.0
+        batches = int(share * position)
+        if int(share * (position + 1)) > batches:
+            return LibraryTrial.batch(seed, BATCH_SIZE)
+        return self.testbed.generate(seed) if choose is None else choose(seed, position - batches)
+
+    @cached_property
+    def _first_trials(self) -> Sequence[Trial]:
+        return tuple(self.testbed.first_trials())
+
+    def learn(self, results: Iterable[TrialResult]) -> None:
+        """Count the situations of one finished generation. Trials that could not run are missing from `results`."""
+        for result in results:
+            self.situations.update(result.situations)
+        self.learned += 1
+
+    def lines(self) -> Iterator[str]:
+        """Yield the counts as JSON lines."""
+        yield json.dumps({"version": 1, "seed": self.seed, "learned": self.learned})
+        for situation, trials in self.situations.items():
+            yield json.dumps({"cell": situation.label, "point": situation.to_json(), "trials": trials})
+
+    def restore(self, lines: Iterable[str]) -> None:
+        """Read the counts that `lines` of the same hunt wrote."""
+        for data in map(json.loads, lines):
+            if "cell" in data:
+                self.situations[point_of_count(data)] = data["trials"]
+            else:
+                assert data["seed"] == self.seed, f"these lines belong to the hunt with seed {data['seed']}"
+                self.learned = data["learned"]

@@ -1,0 +1,235 @@
+"""A hunt as a supply of the one loop: in turn a new trial and a repetition of a finding, until a limit is reached.
+
+Simulated results are processed in the order of their trials, so the findings depend on the seed alone. Those of real
+runs are processed at once. An interrupted hunt runs only the trials that have no result yet.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import logging
+import math
+import time
+from collections.abc import Sequence
+from concurrent.futures import Future
+from dataclasses import dataclass
+from functools import partial
+from typing import Any
+
+from capsize.errors import CapsizeError, StoreError, in_words
+from capsize.finding.time_limit import TIME_LIMIT, time_limit
+from capsize.hunt.failures import Failures
+from capsize.hunt.search import GENERATION_SIZE, NewTrial
+from capsize.hunt.session import Hunt
+from capsize.hunt.triage import Repetition
+from capsize.run.interrupts import EndedEarly, Interruption
+from capsize.suite.loop import play
+from capsize.suite.parallel_note import PARALLEL_NOTE, may_have_shared
+from capsize.suite.trial import TrialResult
+from capsize.suite.workers import InProcess, Workers
+from capsize.text.formatting import count
+
+logger = logging.getLogger(__name__)
+
+SHOW_EVERY_S = 0.5
+FILE_TIME_STEP_S = 2.0
+"""Some file systems round the times of files by this much."""
+OVERTIME_S = 40.0
+"""Runs may go on for about this long after the time limit. The rest of a minute is for healing and checking them."""
+SAVE_EVERY_S = 1.0
+"""Minimum time between two writes of hunt.json, except at the end of a generation."""
+TIME_IS_OVER = "time limit reached"
+
+Job = NewTrial | Repetition
+
+
+@dataclass(frozen=True, slots=True)
+class Limits:
+    """When a hunt ends, counted over all its sessions, and how much disk its runs may use."""
+
+    seconds: float
+    runs: int | None = None
+    disk_bytes: int = 10_000_000_000
+
+
+def run_hunt(hunt: Hunt, limits: Limits, workers: Workers | None = None) -> str:
+    """Hunt until a limit is reached or a signal comes; return why it ended.
+
+    Raises CapsizeError if several trials in a row cannot run.
+    """
+    hunt.save()  # so that the same command continues it if it is killed during its first run
+    workers, left_s = workers or InProcess(), limits.seconds - hunt.state.seconds
+    with time_limit(max(0.0, left_s) + OVERTIME_S, workers) as interruption:
+        supply = _Supply(hunt, limits, workers, interruption)
+        try:
+            hunt.triage.recheck(time.monotonic() + left_s)
+            play(supply, workers, interruption)
+            return supply.end_reason() or TIME_IS_OVER
+        finally:
+            with contextlib.suppress(StoreError):
+                hunt.save()
+                hunt.triage.write_issues()
+
+
+class _Supply:
+    """One session of a hunt."""
+
+    def __init__(self, hunt: Hunt, limits: Limits, workers: Workers, interruption: Interruption) -> None:
+        self._hunt, self._limits, self._workers, self._interruption = hunt, limits, workers, interruption
+        self._began_s = time.monotonic() - hunt.state.seconds
+        self._processed = hunt.search.learned * GENERATION_SIZE
+        """The first position that is not processed yet."""
+        self._waiting: dict[int, TrialResult | None] = dict.fromkeys(hunt.finished)
+        """The results that wait for earlier ones; None where there is nothing left to process."""
+        self._positions = itertools.filterfalse(set(hunt.finished).__contains__, itertools.count(self._processed))
+        self._started = hunt.runs
+        """The trials that count against the limit: all that have begun, except those that could not run."""
+        self._started_s: dict[Job, float] = {}
+        """The wall time at which each running job began."""
+        self._failures = Failures(hunt.log)
+        self._beside_failure: set[Job] = set()
+        """The jobs that ran when the latest one failed. One cause fails them all, so they count as one."""
+        self._findings_first = self._has_announced_end = self._has_ended_workers = False
+        self._has_new_run = True
+        self._shown_at_s, self._saved_at_s = 0.0, time.monotonic()
+
+    def end_reason(self) -> str | None:
+        """Return the signal or the limit that ends the hunt, if any."""
+        state, limits = self._hunt.state, self._limits
+        state.seconds = time.monotonic() - self._began_s
+        if self._interruption.by not in ("", TIME_LIMIT):
+            return self._interruption.by
+        if state.seconds >= limits.seconds:
+            return TIME_IS_OVER
+        return "all runs done" if limits.runs is not None and self._started >= limits.runs else None
+
+    def next_job(self, running: Sequence[Job]) -> Job | None:
+        if self._failures.pause_s and not self.end_reason():
+            if running:
+                return None
+            self._interruption.wait(min(self._failures.pause_s, self._limits.seconds - self._hunt.state.seconds))
+            self._failures.pause_s = 0
+        self._announce_end(running)
+        job: Job | None = None
+        with contextlib.suppress(EndedEarly):  # the first trials play scripts
+            job = None if self._interruption.by else self._choose_job(running, ending=self.end_reason() is not None)
+        if job is not None:
+            self._started_s[job] = time.time()
+        return job
+
+    def _choose_job(self, running: Sequence[Job], *, ending: bool) -> Job | None:
+        hunt = self._hunt
+        self._findings_first = not self._findings_first
+        if ending or (self._findings_first and hunt.findings):
+            busy = {job.hunted for job in running if isinstance(job, Repetition)}
+            if (repetition := hunt.triage.next_job(busy, ending=ending)) is not None or ending:
+                return repetition
+        choose = None
+        if hunt.focus is not None:
+            trials = [job.given for job in running if isinstance(job, NewTrial)]
+            choose = partial(hunt.focus.choose, hunt_seed=hunt.state.seed, tried=hunt.state.tried, running=trials)
+        job = hunt.search.job(next(self._positions), choose)
+        self._started += 1
+        return job
+
+    def finish(self, job: Job, future: Future[Any]) -> None:
+        del self._started_s[job]
+        hunt, result = self._hunt, self._result_of(job, future)
+        known = len(hunt.findings)
+        self._has_new_run |= result is None or (isinstance(result, TrialResult) and not result.exact)
+        if isinstance(job, Repetition):
+            if result is not None or not self._interruption.by:
+                job.record(result)
+        elif result is None:
+            self._started -= 1
+            if not self._interruption.by:
+                self._waiting[job.position] = None
+        elif result.exact:
+            self._waiting[job.position] = result
+        else:
+            hunt.record({job.position: result})
+            self._waiting[job.position] = None
+        if any(may_have_shared(new.run(new.first), len(self._started_s) + 1) for new in hunt.findings[known:]):
+            hunt.log(PARALLEL_NOTE)
+
+    def _result_of(self, job: Job, future: Future[Any]) -> Any:
+        """Return the result of a job; None if it could not run."""
+        try:
+            result = future.result()
+        except EndedEarly:
+            return None
+        except Exception as error:  # a bug of capsize or of an adapter ends this trial, not the hunt
+            if not isinstance(error, CapsizeError):
+                logger.exception("a trial ended with an unexpected error")
+            self._hunt.state.failed += 1
+            if job not in self._beside_failure:
+                self._beside_failure = set(self._started_s)
+                known = (
+                    error if isinstance(error, CapsizeError) else CapsizeError(f"unexpected error: {in_words(error)}")
+                )
+                self._failures.add("a trial could not run", known, has_runs=self._hunt.runs > 0)
+            return None
+        self._failures.in_a_row = 0
+        return result
+
+    def tick(self, running: Sequence[Job]) -> None:
+        hunt, now_s = self._hunt, time.monotonic()
+        if self._interruption.by and not self._has_ended_workers:
+            self._has_ended_workers = True
+            self._workers.end(self._interruption.by)
+            if self._interruption.by == TIME_LIMIT:
+                hunt.log("ending    the last runs were cut short; they count only if they had shown a bug")
+        self._announce_end(running)
+        self._process_in_order()
+        if self._has_new_run:
+            self._has_new_run = False
+            hunt.folder.remove_old_runs(
+                self._limits.disk_bytes,
+                keep=hunt.triage.evidence,
+                busy_since_s=min(self._started_s.values(), default=math.inf) - FILE_TIME_STEP_S,
+                starting=max(0, self._workers.size - len(running)),
+            )
+        if now_s - self._shown_at_s >= SHOW_EVERY_S:
+            self._shown_at_s = now_s
+            repeated = ", ".join(sorted({job.hunted.name for job in running if isinstance(job, Repetition)}))
+            hunt.show(f"{hunt.status()} · confirming and shrinking {repeated}" if repeated else hunt.status())
+        if now_s - self._saved_at_s > SAVE_EVERY_S:
+            self._saved_at_s = now_s
+            try:
+                hunt.save()
+            except StoreError as error:
+                self._failures.add("the state of the hunt is not saved", error, has_runs=hunt.runs > 0)
+
+    def _process_in_order(self) -> None:
+        """After a signal, no more reports are written: the next session repeats the simulated trials that need one."""
+        ready: dict[int, TrialResult] = {}
+        while self._processed in self._waiting:
+            if (result := self._waiting[self._processed]) is not None:
+                if result.valid is not True and self._interruption.by:
+                    break
+                ready[self._processed] = result
+            del self._waiting[self._processed]
+            self._processed += 1
+            if self._processed % GENERATION_SIZE == 0:
+                self._hunt.record(ready)
+                self._hunt.end_generation()
+                ready = {}
+        self._hunt.record(ready)
+
+    def _announce_end(self, running: Sequence[Job]) -> None:
+        """Say once what the hunt still has to finish when it is ending, or is about to."""
+        hunt, reason, notice = self._hunt, self.end_reason(), None
+        if self._has_announced_end or self._interruption.by == TIME_LIMIT:
+            return
+        if reason is not None:
+            new = sum(each.open and not each.confirmed.tries and not each.gone for each in hunt.findings)
+            parts = [count(len(running), "run")] if running else []
+            if new and not self._interruption.by:
+                parts.append(f"one repetition of {count(new, 'new finding')}")
+            notice = f"{reason}; finishing {' and '.join(parts)}" if parts else None
+        elif hunt.runs and hunt.state.seconds + (mean_s := hunt.state.seconds / hunt.runs) > self._limits.seconds:
+            notice = f"the time limit will be reached during the next run, which takes about {mean_s:.0f} s"
+        if notice is not None:
+            self._has_announced_end = True
+            hunt.log(f"ending    {notice}")

@@ -1,0 +1,81 @@
+"""Workers that execute many runs: this process, several processes, or other machines with Dask.
+
+with open_workers("auto", clusters=[config]) as workers:
+    workers.submit(task, given).result()  # what task.execute(given) returns
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Generator, Sequence
+from contextlib import ExitStack, closing, contextmanager
+
+from capsize.cluster.backends.reuse import keeping_hosts
+from capsize.config import RunConfig
+from capsize.errors import UsageError
+from capsize.machine import Machine
+from capsize.run import interrupts
+from capsize.suite.workers.code_digest import digest
+from capsize.suite.workers.interface import InProcess, Task, Workers, in_order
+from capsize.suite.workers.processes import WORKER_BYTES, Processes
+
+__all__ = ["AUTO", "InProcess", "Task", "Workers", "digest", "in_order", "open_workers"]
+
+AUTO = "auto"
+
+
+@contextmanager
+def open_workers(
+    spec: str,
+    log: Callable[[str], object] = lambda line: None,
+    *,
+    clusters: Sequence[RunConfig] = (),
+    overbook: bool = False,
+) -> Generator[Workers, None, None]:
+    """Yield the workers of --workers: `auto`, a number of local processes, or the address of a Dask scheduler.
+
+    If the tasks start real nodes, `clusters` has the config of a run for each system. Other tasks only compute.
+    With `overbook`, `auto` keeps no processors in reserve: the caller repeats alone what a busy machine can cause.
+    """
+    with ExitStack() as stack:
+        workers: Workers
+        number = None if spec == AUTO or "://" in spec else _count_processes(spec)
+        if clusters:
+            stack.enter_context(keeping_hosts())
+        if "://" in spec and not _must_take_turns(clusters, log):
+            from capsize.suite.workers.dask_workers import connect
+
+            workers = stack.enter_context(connect(spec, log))
+        elif clusters and number != 1 and "://" not in spec:
+            from capsize.suite.workers.clusters import ClusterWorkers
+
+            workers = ClusterWorkers(clusters, Machine(), log, overbook=overbook, number=number)
+            stack.callback(workers.close)
+        elif not clusters and (size := _count_processes(spec)) > 1:
+            workers = stack.enter_context(closing(Processes(size, queued=size)))
+        else:
+            workers = InProcess()
+        interrupts.forward.append(workers.end)
+        stack.callback(interrupts.forward.remove, workers.end)
+        yield workers
+
+
+def _must_take_turns(clusters: Sequence[RunConfig], log: Callable[[str], object]) -> bool:
+    """Return whether clusters would meet even if other machines started them."""
+    from capsize.suite.workers.shared_resources import declared_resource
+
+    if resource := next(filter(None, map(declared_resource, clusters)), None):
+        log(f"workers   one cluster at a time, from this machine: all clusters use {resource}")
+    return resource is not None
+
+
+def _count_processes(spec: str) -> int:
+    if spec == AUTO:
+        machine = Machine()
+        return min(round(machine.cores), machine.free_bytes() // WORKER_BYTES)
+    if not spec:
+        return 1
+    if spec.isdecimal() and int(spec) > 0:
+        return int(spec)
+    raise UsageError(
+        f"--workers: {spec!r} is neither a number nor a scheduler's address; use auto, 1 or more, or tcp://host:8786"
+    )

@@ -1,0 +1,131 @@
+"""A hunt keeps many workers busy, and loses no result when they finish out of order."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from concurrent.futures import Future
+from pathlib import Path
+
+import pytest
+
+from capsize.analysis.coverage_point import CoveragePoint
+from capsize.errors import BackendError
+from capsize.history import store
+from capsize.hunt.folder import HuntFolder
+from capsize.hunt.session import Hunt
+from capsize.hunt.state import HuntState
+from capsize.hunt.supply import Limits, run_hunt
+from capsize.hunt.tried import Tried
+from capsize.nemesis.schedule import Schedule
+from capsize.suite.testbeds.testbed import Testbed
+from capsize.suite.trial import Trial, TrialResult
+
+
+class Sound(Testbed):
+    about, faults = "a sound system", ()
+
+    def __init__(self, evidence: str = "", verdicts: tuple[object, ...] = ()) -> None:
+        self.evidence, self.verdicts = evidence, list(verdicts)
+        self.seeds: list[int] = []
+
+    def generate(self, seed: int) -> Trial:
+        return Trial(seed, {}, Schedule((), seed))
+
+    def execute(self, trial: Trial) -> TrialResult:
+        verdict = self.verdicts.pop(0) if self.verdicts else True
+        if isinstance(verdict, BaseException):
+            raise verdict
+        self.seeds.append(trial.seed)
+        return TrialResult(trial, verdict, situations=(CoveragePoint(str(trial.seed % 9)),), evidence=self.evidence)
+
+    def command(self, trial: Trial, folder: Path) -> str:
+        return ""
+
+
+class Crowd:
+    """Workers that finish one task whenever the hunt waits: the newest, or with `index` 0 the oldest."""
+
+    def __init__(self, size: int, monkeypatch: pytest.MonkeyPatch, index: int = -1) -> None:
+        self.size, self.index = size, index
+        self.running: list[tuple[Future[TrialResult], Sound, Trial]] = []
+        self.busy: list[int] = []
+        monkeypatch.setattr("capsize.suite.loop.wait", self.wait)
+
+    def submit(self, task: Sound, trial: Trial) -> Future[TrialResult]:
+        self.running.append((Future(), task, trial))
+        return self.running[-1][0]
+
+    def wait(self, futures: Collection[object], *_: object) -> None:
+        self.busy.append(len(futures))
+        future, task, trial = self.running.pop(self.index)
+        try:
+            future.set_result(task.execute(trial))
+        except BackendError as error:
+            future.set_exception(error)
+
+
+def hunt(folder: Path, testbed: Sound) -> Hunt:
+    return Hunt(folder, testbed, seed=7, asked={})
+
+
+def test_no_worker_waits_for_the_end_of_a_generation(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    alone, crowded = hunt(tmp_path / "alone", Sound()), hunt(tmp_path / "crowded", Sound())
+    run_hunt(alone, Limits(3600, runs=100))
+    crowd = Crowd(64, monkeypatch)
+    run_hunt(crowded, Limits(3600, runs=100), crowd)
+    assert crowd.busy[:37] == [64] * 37
+    assert (crowded.runs, list(crowded.search.lines())) == (100, list(alone.search.lines()))
+
+
+def test_a_killed_hunt_keeps_real_runs_that_overtook_others(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    testbed = Sound("run", (*[True] * 40, KeyboardInterrupt()))
+    with pytest.raises(KeyboardInterrupt):
+        run_hunt(hunt(tmp_path, testbed), Limits(3600), Crowd(4, monkeypatch))
+    again = hunt(tmp_path, testbed)
+    assert again.runs == 40
+    run_hunt(again, Limits(3600, runs=64), Crowd(4, monkeypatch))
+    assert (len(set(testbed.seeds)), len(testbed.seeds), again.search.learned) == (64, 64, 2)
+
+
+def test_runs_that_fail_together_count_as_one_failure(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    made = hunt(tmp_path, Sound("run", (BackendError("the engine restarts"),) * 8))
+    run_hunt(made, Limits(3600, runs=9), Crowd(8, monkeypatch, index=0))
+    assert (made.runs, made.state.failed) == (9, 8)
+
+
+@pytest.mark.parametrize(("starting", "schedules", "kept"), [(0, 0, "bcde"), (1, 0, "cde"), (1, 100, "de")])
+def test_room_is_left_for_runs_under_way_and_for_schedules(tmp_path, starting, schedules, kept):
+    folder = HuntFolder(tmp_path)
+    for name in "abcde":
+        folder.remove_old_runs(1000, keep=())  # the earlier ones are finished
+        (tmp_path / name).mkdir()
+        (tmp_path / name / store.RUN).write_text("{}".ljust(100))
+    (tmp_path / "schedules").mkdir()
+    (tmp_path / "schedules" / "a.json").write_text(" " * schedules)
+    folder.remove_old_runs(400, keep=(), busy_since_s=0.0, starting=starting)
+    assert "".join(sorted(path.name for path in tmp_path.glob("?"))) == kept
+
+
+def test_runs_under_way_are_not_removed(tmp_path: Path) -> None:
+    for name in "abc":
+        (tmp_path / name).mkdir()
+        (tmp_path / name / store.RUN).write_text("{}")
+    folder = HuntFolder(tmp_path)
+    folder.remove_old_runs(0, keep=(), busy_since_s=0.0)
+    assert (tmp_path / "a").exists()
+    folder.remove_old_runs(0, keep=())
+    assert not (tmp_path / "a").exists()
+
+
+@pytest.mark.parametrize(("unknown", "code"), [(2, 0), (3, 2)])
+def test_a_hunt_is_unknown_if_most_runs_proved_nothing(tmp_path: Path, unknown: int, code: int) -> None:
+    made = hunt(tmp_path, Sound(verdicts=("unknown",) * unknown))
+    run_hunt(made, Limits(3600, runs=4))
+    assert made.exit_code == code
+
+
+def test_simulated_runs_do_not_make_up_for_real_ones() -> None:
+    state = HuntState(7, {}, "", (), "", tried=Tried(unknown_runs=2))
+    state.verdicts.update(true=9, unknown=2)
+    state.tried.runs["register"] = 3
+    assert state.proved_little
