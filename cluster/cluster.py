@@ -425,6 +425,9 @@ class Cluster:
 
         results = self.at_once(examine).items()
         states = {name: StartState(str(each)) if isinstance(each, Exception) else each for name, each in results}
+        states = dict(sorted(states.items(), key=lambda item: not item[1].has_ended))
+        if any(state.has_ended for state in states.values()):  # then neither the client nor a longer wait can help
+            usual_advice = None
         texts = [
             text.replace("\0", name) + (f"; the same of {', '.join(others)}" if others else "")
             for text, (name, *others) in _alike({name: state.text for name, state in states.items()}).items()

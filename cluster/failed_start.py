@@ -29,6 +29,7 @@ class StartState:
     text: str
     advice: str | None = None
     """What to do, if a longer wait is unlikely to help."""
+    has_ended: bool = False
 
 
 class FailedTries:
@@ -82,7 +83,7 @@ def examine_start(node: Node, output: str, *, owns_host: bool, quotes_any_line: 
             node.upload(text.encode(), f"{node.log_dir}/{name}.{number}{FOUND_SUFFIX}")
     if not process.alive:
         text = f"{node.name} has ended (code {process.code}){_last_lines(output, logs, only_errors=False)}"
-        return StartState(text, OUT_OF_REACH if process.code == 0 else None)
+        return StartState(text, OUT_OF_REACH if process.code == 0 else None, has_ended=True)
     listeners = node.agent.listeners()
     where, advice = _where_it_listens(node, listeners)
     lines = _last_lines(output, logs, only_errors=bool(listeners) and not quotes_any_line)

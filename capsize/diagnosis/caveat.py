@@ -4,6 +4,8 @@ and a stall may rest on an inference.
 
 from __future__ import annotations
 
+import re
+
 from capsize.checker.explain.stalls import ASSUMPTIONS
 from capsize.diagnosis.answering_node import AnsweringNodes
 from capsize.diagnosis.exposure import exposure_ns
@@ -13,6 +15,9 @@ from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly
 from capsize.text.joining import joined
+
+REFUSES_TO_BEGIN = re.compile(r"(?i)already|bootstrap|\bjoin|new cluster")
+"""How a server says that it will not found or join a cluster again."""
 
 
 def describe_caveat(history: History, anomaly: Anomaly | None, *, is_simulated: bool) -> str | None:
@@ -47,8 +52,12 @@ def _after_skip(history: History, anomaly: Anomaly | None) -> str | None:
 
 
 def _repeated_arguments(anomaly: Anomaly | None) -> str | None:
-    """Return a sentence if a node crashed after a restart with the arguments of `founding` or `joining`."""
-    if anomaly is None or not (key := anomaly.details.get("repeats")):
+    """Return a sentence if a node refused a restart with the arguments of `founding` or `joining`.
+
+    Beside any other crash, this advice could hide a bug.
+    """
+    details = JsonObject({} if anomaly is None else anomaly.details)
+    if not (key := details.text("repeats")) or not REFUSES_TO_BEGIN.search(details.text("error")):
         return None
     return f"each restart gets `{key}` again; if that is only for a first start, write `{key}_once` instead"
 

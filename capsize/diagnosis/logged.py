@@ -64,7 +64,13 @@ def unusual_lines(logs: Sequence[NodeLog], nodes: Collection[str], start_ns: int
     for (_, shape), logged in sorted(counted.items(), key=lambda item: _weight(item[1]), reverse=True):
         if shape not in usual or logged.level == Level.CRASH:
             unusual.setdefault(shape, logged)
-    return ([each for each in unusual.values() if each.level > Level.INFO] or list(unusual.values()))[:MAX_LINES]
+    return _with_early_error([each for each in unusual.values() if each.level > Level.INFO] or list(unusual.values()))
+
+
+def _with_early_error(lines: Sequence[Logged]) -> list[Logged]:
+    """Return the first lines. Repeated warnings must not push the only error off the screen, so it comes second."""
+    error = next((each for each in lines if each.level >= Level.ERROR), None)
+    return [*lines[:1], *sorted(lines[1:], key=lambda each: each is not error)][:MAX_LINES]
 
 
 def with_leaders_lines(
@@ -76,7 +82,7 @@ def with_leaders_lines(
     """
     own = unusual_lines([log for log in logs if log.node == leader], [leader], start_ns, end_ns)
     repeated = [each for each in own if each.level > Level.INFO and each.times > 1]
-    return sorted([*lines, *repeated[:MAX_OF_LEADER]], key=_weight, reverse=True)[:MAX_LINES]
+    return _with_early_error(sorted([*lines, *repeated[:MAX_OF_LEADER]], key=_weight, reverse=True))
 
 
 def _shape(text: str) -> str:

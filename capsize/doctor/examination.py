@@ -28,7 +28,7 @@ from capsize.doctor.examined_cluster import FIXED_KEY, ExaminedCluster, with_ide
 from capsize.doctor.gains import gains
 from capsize.doctor.keys import mixed_up_keys
 from capsize.doctor.reading import COMPARE, misread
-from capsize.doctor.server_failures import crash
+from capsize.doctor.server_failures import crash, with_crash_first
 from capsize.doctor.workload_cluster import WorkloadCluster
 from capsize.errors import CapsizeError, Declined, in_words
 from capsize.run.interrupts import EndedEarly, Interrupted, Interruption, interruptible
@@ -179,7 +179,8 @@ def _examine(
             why = str(error)
             if why.startswith("--workload: "):  # a Maelstrom program that is no key-value store
                 why = f"{why.removeprefix('--workload: ')}. Name a workload that it has with --workload"
-            report(bad(START, f"{why}{collect_logs_for_error(cluster, logs) if logs else ''}"))
+            why += collect_logs_for_error(cluster, logs) if logs else ""
+            report(with_crash_first(cluster, bad(START, why)))
             return examination
         accepted = "a client" if cluster.lacks("write") else "a request"
         report(good(START, f"{nodes} nodes on {backend.name} accepted {accepted}"))
@@ -275,11 +276,12 @@ def _run_checks(cluster: ExaminedCluster, names: list[str], report: Callable[[Ch
             with announced(f"{name}: {does}", after_s=LONG_S, word="waiting"):
                 for result in _unless_crashed(cluster, name, check) if name in STOP_NO_NODE else check(cluster):
                     verdicts.append(result.verdict)
-                    report(result)
+                    report(with_crash_first(cluster, result))
         except Declined as reason:
             report(skipped(name, str(reason)))
         except Exception as error:  # the adapter may raise anything; the other checks go on
-            report(bad(name, f"the check broke: {error if isinstance(error, CapsizeError) else in_words(error)}"))
+            why = error if isinstance(error, CapsizeError) else in_words(error)
+            report(with_crash_first(cluster, bad(name, f"the check broke: {why}")))
             verdicts.append("bad")
             if not cluster.is_gone:
                 _revive(cluster)

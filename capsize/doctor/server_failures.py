@@ -2,19 +2,37 @@
 
 from __future__ import annotations
 
+import signal
+from collections.abc import Collection
+from contextlib import suppress
+from dataclasses import replace
+
 from capsize.cluster.node import Node
+from capsize.doctor.check_result import CheckResult
 from capsize.doctor.examined_cluster import ExaminedCluster
+from capsize.errors import CapsizeError
 from capsize.trace.logs.uncaught import begins_uncaught, uncaught_error
 
+NO_CRASH = (None, 0, -signal.SIGKILL, 128 + signal.SIGKILL)
+"""How a process ends that the doctor has killed, or removed from the cluster."""
 
-def crash(cluster: ExaminedCluster) -> str | None:
-    """Return a sentence if a node's process has ended. Call it only while the doctor has stopped none."""
+
+def crash(cluster: ExaminedCluster, *, excused: Collection[int | None] = ()) -> str | None:
+    """Return a sentence if a node's process has ended, unless with one of the `excused` codes."""
     for node in cluster.nodes:
         process = node.process()
-        if process.pid is not None and not process.alive:
+        if process.pid is not None and not process.alive and process.code not in excused:
             output = cluster.crash_output(node)
             return f"the server crashed on {node.name} (code {process.code}){output and f': {output}'}"
     return None
+
+
+def with_crash_first(cluster: ExaminedCluster, result: CheckResult) -> CheckResult:
+    """Return a problem below the server's own last error, if a node has crashed."""
+    with suppress(CapsizeError):  # the host may be gone, which is then the problem
+        if result.verdict == "bad" and (problem := crash(cluster, excused=NO_CRASH)):
+            return replace(result, message=problem, lines=(result.message, *result.lines))
+    return result
 
 
 def survived_panic(cluster: ExaminedCluster) -> str | None:

@@ -338,7 +338,10 @@ def _stopped(summary: Summary) -> JsonObject:
 
 
 def _logged(summary: Summary, run: StoredRun, folder: Path) -> tuple[Logged, ...]:
-    """Return what only the stalled or crashed nodes logged during the rows; for other anomalies, any node's panics."""
+    """Return what only the stalled or crashed nodes logged during the rows.
+
+    For other anomalies, return any node's panics, and the errors of the nodes that it names unless it is an answer.
+    """
     example, logs = summary.example, open_logs(folder, run.facts, summary.history)
     times_ns = [row.time_ns for row in summary.all_rows if row.rank <= Rank.LOSS_OF_STATE]
     if not (wrong := wrong_nodes(summary.all_rows)):
@@ -346,7 +349,10 @@ def _logged(summary: Summary, run: StoredRun, folder: Path) -> tuple[Logged, ...
     period = min(times_ns) - LOG_SLACK_NS, max(times_ns) + LOG_SLACK_NS
     every_node = {each.node for each in logs}
     if example is not None and not is_outage(example):
-        return tuple(each for each in unusual_lines(logs, every_node, *period) if each.level == Level.CRASH)
+        panics = [each for each in unusual_lines(logs, every_node, *period) if each.level == Level.CRASH]
+        suspects = () if _is_answer(example) else facts_of(example).nodes
+        own = unusual_lines(logs, suspects, 0, summary.history.last_ns + LOG_SLACK_NS) if suspects else []
+        return (*panics, *(each for each in own if each.level == Level.ERROR))
     named = () if example is None else facts_of(example).nodes  # nodes that crashed later are not healthy either
     nodes = _stopped(summary).texts("nodes") or {*wrong, *named} or every_node
     lines = unusual_lines(logs, nodes, *period)

@@ -61,3 +61,8 @@ def test_what_the_leader_keeps_logging_comes_before_a_harmless_line_of_the_follo
     logs = [NodeLog("n2", tmp_path / "n2", RunClock(60 * SECOND, 0, 0))]
     lines = with_leaders_lines([Logged("n1", 0, "started", Level.INFO)], logs, "n2", 10 * SECOND, 30 * SECOND)
     assert [(each.node, each.times) for each in lines] == [("n2", 200), ("n1", 1)]
+
+
+def test_repeated_warnings_do_not_hide_the_only_error(tmp_path):
+    warnings = [f"00:00:12 [WARN] slow {word}" for word in "abcdefghij" for _ in range(3)]
+    assert quoted(tmp_path, [*warnings, "00:00:13 [ERROR] no such member"], [])[1] == (1, "[ERROR] no such member")

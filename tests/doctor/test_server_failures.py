@@ -5,7 +5,8 @@ from types import SimpleNamespace
 import pytest
 
 from capsize.doctor import examination, sequences
-from capsize.doctor.check_result import good
+from capsize.doctor.check_result import bad, good
+from capsize.doctor.server_failures import with_crash_first
 from capsize.history.operation import Operation
 from capsize.workloads.framework.spec_workload import workload_of
 
@@ -14,8 +15,8 @@ from .test_workloads import Refunds
 PANIC = "http: panic serving 127.0.0.1:4: nil map\ngoroutine 7 [running]:\npanic({0x6, 0x7})\n\tpanic.go:770\n"
 
 
-def cluster_with(output="", *, alive=True):
-    node = SimpleNamespace(name="n1", process=lambda: SimpleNamespace(pid=5, alive=alive, code=2))
+def cluster_with(output="", *, alive=True, code=2):
+    node = SimpleNamespace(name="n1", process=lambda: SimpleNamespace(pid=5, alive=alive, code=code))
     return SimpleNamespace(
         nodes=[node],
         recent_output=lambda _: output,
@@ -53,3 +54,9 @@ def test_an_operation_that_never_succeeds_leaves_no_good_model(output, blamed, m
     results = list(sequences.model(cluster_with(output)))
     (problem,) = (each.message for each in results if each.verdict != "note")
     assert blamed in problem
+
+
+@pytest.mark.parametrize(("code", "first"), [(2, "the server crashed on n1 (code 2): panic: gap"), (-9, "no write")])
+def test_any_problem_begins_with_the_crash_unless_the_doctor_has_killed_the_node(code, first):
+    result = with_crash_first(cluster_with("panic: gap", alive=False, code=code), bad("restart", "no write"))
+    assert (result.message, [result.message, *result.lines][-1]) == (first, "no write")

@@ -206,3 +206,12 @@ def test_foreign_text_leaves_junit_well_formed(verdict: Verdict, text: str) -> N
 def test_the_next_command_keeps_a_folder_in_one_word(name: str) -> None:
     summary = summarize(StoredRun.with_verdict(invalid(LOST)), folder=Path(name))
     assert shlex.split(summary.next_step or "") == ["capsize", "shrink", name]
+
+
+def test_a_finding_about_a_node_quotes_its_error(tmp_path: Path) -> None:
+    for node, text in (("n1", "[INFO] leading"), ("n3", "[INFO] started\n[ERROR] the id is taken")):
+        (tmp_path / "nodes" / node).mkdir(parents=True)
+        (tmp_path / "nodes" / node / "node.log").write_text(text)
+    refused = Anomaly("member-refused", ("n3 was not taken back.",), details={"node": "n3"})
+    summary = summarize(StoredRun.with_verdict(invalid(refused)), History.from_events(fault("kill", "n3", 5)), tmp_path)
+    assert [(each.node, each.text) for each in summary.logged] == [("n3", "[ERROR] the id is taken")]

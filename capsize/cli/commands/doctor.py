@@ -123,10 +123,11 @@ def doctor(
             make_workload=make_workload,
         )
     named = [system, "--backend", backend] if program is None else ["--bin", program]
-    argv = ["capsize", "doctor", *named, "--nodes", str(count), *words_of(ssh)]
+    shared = list(words_of(ssh))
     pairs = [f"{key}={value}" for key, value in sorted(chosen.items()) if program is None or key != "bin"]
-    argv += [name for pair in pairs for name in ("--opt", pair)]
-    argv += ["--workload", workload] if workload else []
+    shared += [name for pair in pairs for name in ("--opt", pair)]
+    shared += ["--workload", workload] if workload else []
+    argv = ["capsize", "doctor", *named, "--nodes", str(count), *shared]
     argv += ["--only", ",".join(only)] if only else []
     gains = examination.gains if is_users_own(system) else []
     if as_json:
@@ -142,7 +143,11 @@ def doctor(
     print(_headline(examination, system, backend_reasons[0]))
     for line in _details(examination, gains, verbose=verbose):
         print(f"  {terminal_line(line)}")
-    print(f"  repeat    {shlex.join(argv)}")
+    if examination.healthy and not only:
+        run = ["capsize", "run", *(["--system"] if program is None else []), *named, *shared]
+        print(f"  next      {shlex.join(run if nodes is None else [*run, '--nodes', str(nodes)])}")
+    else:
+        print(f"  repeat    {shlex.join(argv)}")
     return 0 if examination.healthy else NEEDS_WORK
 
 

@@ -39,6 +39,9 @@ class ClientFiles:
     """Files that no user edits. Each `init` replaces them."""
     problem: str | None = None
     """Why there is no client."""
+    operations: tuple[str, ...] = ()
+    """The operations on keys that it is known to have."""
+    has_status: bool = False
 
 
 def http_client(folder: Path, language: str, *, spec: bool) -> ClientFiles:

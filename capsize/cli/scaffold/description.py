@@ -12,12 +12,13 @@ from capsize.cli.scaffold.discover_containers import MadeContainers
 from capsize.cli.scaffold.discover_processes import Running
 from capsize.cli.scaffold.discover_programs import program_in_file
 from capsize.cli.scaffold.dockerfiles import Dockerfile
-from capsize.cli.scaffold.operations import fit_operations
+from capsize.cli.scaffold.operations import FURTHER_OPERATIONS, fit_operations
 from capsize.cli.scaffold.project import Project
 from capsize.cli.scaffold.servers import Server
 
 DESCRIPTIONS = ("system.toml", "containers.toml", "known.toml")
 """The templates for a description of the system."""
+WITH_STATUS = 'use this once the client answers "status": then capsize can make any node lead'
 NO_SERVER = "my-server"
 """Written in place of a server if none is found."""
 
@@ -48,6 +49,8 @@ def words_for(
         "CWD": "",
         "COMPOSE": "",
         "SPEC_CLASS": client.spec_class,
+        "LACKS": listed(f for f in FURTHER_OPERATIONS if f not in client.operations),
+        "STATUS": "status = true\n" if client.has_status else f"# status = true    # {WITH_STATUS}\n",
     }
     if isinstance(server, MadeContainers):
         return words | server.for_protocol(client.protocol).words(folder)

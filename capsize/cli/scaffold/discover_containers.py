@@ -48,7 +48,6 @@ from capsize.text.formatting import count
 
 FINDS = "capsize finds the leader and changes members itself; the program below sends the operations"
 WHOSE = "a finding that disappears without `command`, with capsize's own client, is a bug of yours"
-THEN = 'use this once the client answers "status": then capsize can make any node lead'
 TAKING_PORT = "taking port"
 LEAST = 3
 """Without a compose file, this many running containers of one image count as a cluster."""
@@ -137,7 +136,7 @@ class MadeContainers:
             "PORTS": f"{{{own_ports}}}" if own_ports else json.dumps(self.ports),
             "WHICH": "The containers below" if self.alike else "(1) WHICH CONTAINERS",
             "SYSTEM": f'system = "{self.known}"    # {FINDS}\n# {WHOSE}\n' if self.known else "",
-            "STATUS": "" if self.known else f"# status = true    # {THEN}\n",
+            **({"STATUS": ""} if self.known else {}),
             "COMPOSE": f"      - run: {create_command(self.source)}   # capsize copies these containers\n"
             if self.source and not self.is_readable
             else "",

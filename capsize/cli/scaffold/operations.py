@@ -6,9 +6,8 @@ import re
 
 SPEC_FILE = "spec.py"
 SPEC_LINE = f'workloads = ["{SPEC_FILE}:@SPEC_CLASS@"]    # the class that describes your operations'
-KEYS_LINE = (
-    'lacks = ["cas", "get", "put", "delete", "append", "incr"]    # remove the operations that you add to the client'
-)
+KEYS_LINE = "lacks = [@LACKS@]    # remove the operations that you add to the client"
+FURTHER_OPERATIONS = ("cas", "get", "put", "delete", "append", "incr")
 ALTERNATIVES = re.compile(r"^.*@IF SPEC@\n(?P<spec>(?s:.*?))^.*@ELSE@\n(?P<keys>(?s:.*?))^.*@END@\n", re.MULTILINE)
 
 

@@ -40,6 +40,8 @@ class VoterWatch:
         if system.moves_votes:
             self._recorder.nemesis(VOTERS, {"moves_votes": True})
         elif not system.roles and all(answer["voters"] == everyone for answer in at_start.values()):
+            if at_start:
+                self._recorder.nemesis(VOTERS, {"all_vote": True})
             return
         for name, answer in at_start.items():
             self._note(name, answer["voters"])

@@ -269,9 +269,10 @@ def test_a_server_that_uses_up_files_or_memory_itself_has_crashed(error, verdict
     assert judged(line("shortage", 1, {"of": "memory"}), watched).valid == "unknown"
 
 
+@pytest.mark.parametrize("error", ["bootstrap only works on new clusters", BUG])
 @pytest.mark.parametrize("killed", ["n1", "n2"])
-def test_a_crash_after_a_restart_with_founding_names_that_key(killed: str) -> None:
-    crash = line("crash", 5, {**ended("n1", 5)["value"], "repeats": "founding"})
+def test_only_a_refused_restart_with_founding_names_that_key(killed: str, error: str) -> None:
+    crash = line("crash", 5, {**ended("n1", 5, 1, error)["value"], "repeats": "founding"})
     history = History.from_events([*fault("kill", killed, 1, 2), crash])
     caveat = describe_caveat(history, check_crashes(history).anomalies[0], is_simulated=False)
-    assert ("`founding_once`" in (caveat or "")) is (killed == "n1")
+    assert ("`founding_once`" in (caveat or "")) is (killed == "n1" and error != BUG)

@@ -22,8 +22,8 @@ def watching(answers, *, moves_votes):
     return watch, lines
 
 
-def test_nothing_is_recorded_if_all_nodes_vote_and_the_system_moves_no_votes():
-    assert watching(dict.fromkeys(NAMES, NAMES), moves_votes=False)[1] == []
+def test_if_all_nodes_vote_one_line_says_that_the_adapter_has_named_them():
+    assert watching(dict.fromkeys(NAMES, NAMES), moves_votes=False)[1] == [{"all_vote": True}]
 
 
 def test_each_change_of_a_nodes_voters_is_recorded_once():

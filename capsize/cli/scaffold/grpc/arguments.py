@@ -146,11 +146,12 @@ def _items(field: FieldDescriptor, depth: int) -> list[Any]:
     if field.type in TEXTS:
         return list(NAMES)
     if is_lifetime:
-        return [LONG_S * _units_per_second(words)]
+        return [LONG_S * units_per_second(words)]
     return [0.5, 2.0] if field.type in FRACTIONS else list(NUMBERS)
 
 
-def _units_per_second(words: str) -> int:
+def units_per_second(words: str) -> int:
+    """Return how many of the unit that ends a field's name make a second; 1 if it names none."""
     units = {"ms|millis|milliseconds": 10**3, "us|micros|microseconds": 10**6, "ns|nanos|nanoseconds": 10**9}
     return next((number for unit, number in units.items() if re.search(f"_({unit})$", words)), 1)
 

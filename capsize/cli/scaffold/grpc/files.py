@@ -30,6 +30,7 @@ STREAMS = "left out, because they are streams"
 MAX_NAMED = 8
 """The most services that one note names."""
 MAY_REFUSE = "fields of replies that may report a refusal; the doctor finds out what they mean"
+ASKS_STATUS = "the client asks a node whether it leads with"
 EMPTY = ClientFiles({}, ("{python}", CLIENT_FILE), spec_class="Api", protocol="grpc")
 
 
@@ -112,29 +113,52 @@ def _generate(
 
 
 def _files_for_keys(folder: Path, for_clients: Sequence[MethodDescriptor]) -> ClientFiles:
-    from capsize.cli.scaffold.grpc.client import client_text, find_key_access
+    from capsize.cli.scaffold.grpc.client import client_text
+    from capsize.cli.scaffold.grpc.keys import find_key_access
     from capsize.cli.scaffold.grpc.spec_class import python_names
+    from capsize.cli.scaffold.grpc.status import find_status
 
     methods = python_names([method for method in for_clients if not _is_stream(method)])
-    access = find_key_access(methods)
+    access, status = find_key_access(methods), find_status(methods)
     notes, todo = _naming(STREAMS, (each.name for each in for_clients if _is_stream(each))), list[str]()
+    notes += _naming(ASKS_STATUS, [methods[status.name].name] if status else [])
     place = f"(2) in {folder / CLIENT_FILE}"
     if access is None:
         todo.append(f"{place}: how to read and write a key; without keys, delete {folder} and add --spec")
     else:
-        read, write = methods[access.read], methods[access.write]
-        notes.append(f"the client reads keys with {read.name}, and writes with {write.name}")
-        notes += _doubts("check these", (read, write))
-        notes += _naming("not used", (each.name for each in methods.values() if each not in (read, write)))
-        notes += _naming(MAY_REFUSE, access.unread)
+        used = [access.methods["read"], access.methods["write"]]
+        notes.append(f"the client reads keys with {used[0].name}, and writes with {used[1].name}")
+        notes += [f"it sends {f} with {method.name}" for f, method in access.methods.items() if method not in used]
+        notes += _doubts("check these", dict.fromkeys([*used, *access.methods.values()]))
+        known = [*access.methods.values(), access.unclear_cas, status and methods[status.name]]
+        notes += _naming("not used", (each.name for each in methods.values() if each not in known))
+        notes += _naming("every fourth write sets these; remove one if it changes what a read returns", access.optional)
+        notes += _naming(MAY_REFUSE, access.unread) + _request_id_notes([used[1]])
         todo += _naming(f"{place}, if a write or a linearizable read needs one of these empty fields", access.unsent)
-    texts = {CLIENT_FILE: client_text(methods, access, None, spec=False)}
-    return replace(EMPTY, texts=texts, notes=tuple(notes), todo=tuple(todo))
+        if access.unclear_cas is not None:
+            todo.append(f'{place}: how {access.unclear_cas.name} reports a mismatch; then remove "cas" from `lacks`')
+    return replace(
+        EMPTY,
+        texts={CLIENT_FILE: client_text(methods, access, status, None, spec=False)},
+        notes=tuple(notes),
+        todo=tuple(todo),
+        operations=tuple(access.methods if access else ()),
+        has_status=status is not None,
+    )
+
+
+def _request_id_notes(commands: Iterable[MethodDescriptor]) -> list[str]:
+    """Only the user knows whether the server remembers ids, and a wrong guess would raise false alarms."""
+    from capsize.cli.scaffold.grpc.keys import id_fields
+
+    fields = (f"{method.name}.{each.name}" for method in commands for each in id_fields(method.input_type)[1])
+    return _naming("if the server applies a repeated id only once, switch on `deduplicates_requests`; ids", fields)
 
 
 def _files_for_class(folder: Path, for_clients: Sequence[MethodDescriptor], http_gets: Collection[str]) -> ClientFiles:
     from capsize.cli.scaffold.grpc.client import client_text
     from capsize.cli.scaffold.grpc.spec_class import is_declared_query, open_fields, python_names, spec_text
+    from capsize.cli.scaffold.grpc.status import find_status
     from capsize.cli.scaffold.grpc.watch import find_watch
 
     methods = python_names([method for method in for_clients if not _is_stream(method)])
@@ -142,6 +166,7 @@ def _files_for_class(folder: Path, for_clients: Sequence[MethodDescriptor], http
     watch = None if "watch" in methods else find_watch(for_clients)
     streams = [each.name for each in for_clients if _is_stream(each) and not (watch and each is watch.method)]
     switched_off = [method.name for method in methods.values() if method not in active]
+    status = find_status(methods)
     unsent, made_up = open_fields(methods, http_gets)
     signals = [
         f"{method.name}.{field.name}"
@@ -158,6 +183,8 @@ def _files_for_class(folder: Path, for_clients: Sequence[MethodDescriptor], http
         *_naming("left empty", [*unsent, *(watch.unsent if watch else ())]),
         *_naming("made-up values; change those that must match an earlier answer or another field", made_up),
         *_naming(MAY_REFUSE, signals),
+        *_naming(ASKS_STATUS, [methods[status.name].name] if status else []),
+        *_request_id_notes(active),
     ]
     if likely := [each.name for each in active if is_named_like_query(each) and not is_declared_query(each, http_gets)]:
         step = f"mark the queries (perhaps {', '.join(likely)})"
@@ -167,10 +194,10 @@ def _files_for_class(folder: Path, for_clients: Sequence[MethodDescriptor], http
         step = "the class needs a query, but no method looks like one; mark one, or add one to your server"
     todo = f"(3) in {folder / SPEC_FILE}: {step}, and remove what does not belong"
     texts = {
-        CLIENT_FILE: client_text(methods, None, watch, spec=True),
+        CLIENT_FILE: client_text(methods, None, status, watch, spec=True),
         SPEC_FILE: spec_text(EMPTY.spec_class, methods, http_gets),
     }
-    return replace(EMPTY, texts=texts, notes=tuple(notes), todo=(todo,))
+    return replace(EMPTY, texts=texts, notes=tuple(notes), todo=(todo,), has_status=status is not None)
 
 
 def _is_stream(method: MethodDescriptor) -> bool:

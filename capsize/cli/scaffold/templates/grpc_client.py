@@ -33,8 +33,10 @@ WRAPPERS = "google/protobuf/wrappers.proto"
 METHODS = {
     # @METHODS@
 }
+STATUS = None  # the name in METHODS that says whether a node leads; see `status_of`, and `status` in system.toml
+ANSWER_FIELDS = {}  # for an operation, the fields of its reply that hold its answer, and never report a refusal
 # What your server's replies mean, one per line; `capsize doctor` prints the lines. Example: not-leader *: ask *
-# ok: a success, or the application's refusal. absent: a read found no key. fail: it did nothing, and never will.
+# ok: a success, or the application's refusal. absent: there is no such key. fail: it did nothing, and never will.
 # not-leader: the same, from a follower. info: it may still take effect. * is any text; the longest pattern wins.
 REPLIES = r"""
 # @IF SPEC@
@@ -46,12 +48,14 @@ absent *key not found*
 # @IF SPEC@
 SPEC = Path(__file__).with_name("spec.py")
 QUERIES = re.findall(r"(?ms)^ +@query\b.*?^ +def (\w+)", SPEC.read_text(encoding="utf-8") if SPEC.exists() else "")
+MAY_BE_ABSENT = ["read"]
 # @ELSE@
 QUERIES = ["read"]
+MAY_BE_ABSENT = ["read", "delete", "cas"]
 # @END@
 
 
-def request_for(f, key, value):
+def request_for(f, key, value, request_id=None):
     """(2) HOW TO ASK YOUR SERVER: return a name in METHODS, and the fields of its request."""
     # @IF SPEC@
     # @WATCH_REQUEST@
@@ -60,7 +64,9 @@ def request_for(f, key, value):
     # @ELSE@
     # @REQUESTS@
     # @END@
-    # Hooks such as "status" and "snapshot" have no key. They allow more faults: docs/reference/client-protocol.md
+    if f == "status" and STATUS:
+        return STATUS, {}
+    # Hooks such as "snapshot" have no key. They allow more faults: docs/reference/client-protocol.md
     return None
 
 
@@ -72,6 +78,11 @@ def result_of(f, reply):
     # @RESULTS@
     return None
     # @END@
+
+
+def status_of(reply):
+    """Return a node's status. Only `role` is required; docs/reference/hooks.md has all fields."""
+    return {"role": "leader" if reply["is_leader"] else "follower", "term": reply["term"]}
 
 
 # @IF WATCH@
@@ -88,7 +99,7 @@ ABOUT_THE_CLUSTER = re.compile(r"(?i)leader|follower|redirect|quorum|cluster|tim
 """These words never decide an outcome. They only make a reply unknown until REPLIES lists it."""
 
 
-def answer(f, key, value):
+def answer(f, key, value, request_id=None):
     """Return the outcome. ok: it happened. fail: it did not and never will. info: unknown.
 
     An error that you do not know is "info", with every server: after a wrong "fail", capsize blames your Raft.
@@ -102,7 +113,7 @@ def answer(f, key, value):
         if f == "open":
             connection.open()
             return {"type": "ok"}
-        request = request_for(f, key, value)
+        request = request_for(f, key, value, request_id)
         if request is None:
             return {"type": "fail", "error": f"unknown operation {f}"}
         send = connection.prepare(*request)
@@ -114,20 +125,26 @@ def answer(f, key, value):
         code, text = error.code().name, text_of(error)
         meaning = listed_meaning(f, text) or meaning_of_status(f, key, code, error.details() or "")
         if meaning == "ok":
+            # @IF SPEC@
             return {"type": "ok", "result": {"error": code}}
+            # @ELSE@
+            return outcome_of(f, "absent", text)  # a refusal, such as that of a cas whose key had another value
+            # @END@
         if meaning != "absent":
             connection.close()
         return outcome_of(f, meaning, text)
     unclear = unclear_fields(f, key, connection.method(request[0]), reply)
     text = " ".join(f"{f} {json.dumps(unclear or reply)}".split())
     meaning = listed_meaning(f, text) or (None if unclear else "ok")
-    return {"type": "ok", "result": result_of(f, reply)} if meaning == "ok" else outcome_of(f, meaning, text)
+    if meaning != "ok":
+        return outcome_of(f, meaning, text)
+    return {"type": "ok", "result": status_of(reply) if f == "status" and key is None else result_of(f, reply)}
 
 
 def outcome_of(f, meaning, text):
     """Return the outcome of a reply without a result. `unlisted` makes capsize show the line for REPLIES."""
     if meaning == "absent":
-        return {"type": "ok", "result": None}
+        return {"type": "ok", "result": False if f == "cas" else None}
     if meaning in ("fail", "not-leader"):
         return {"type": "fail", "error": text, "not_leader": meaning == "not-leader"}
     outcome = {"type": "fail" if f in QUERIES else "info", "error": text}
@@ -142,7 +159,8 @@ def listed_meaning(f, text):
     """Return what REPLIES says about a reply; None if no line matches."""
     lines = [line.strip().split(None, 1) for line in REPLIES.splitlines() if line.strip()]
     for meaning, pattern in sorted(lines, key=lambda line: -len(line[1])):
-        if re.fullmatch(".*".join(map(re.escape, pattern.split("*"))), text) and (meaning != "absent" or f == "read"):
+        applies = meaning != "absent" or f in MAY_BE_ABSENT
+        if applies and re.fullmatch(".*".join(map(re.escape, pattern.split("*"))), text):
             return meaning
     return None
 
@@ -158,7 +176,7 @@ def meaning_of_status(f, key, code, details):
     if code in ("NOT_FOUND", "ALREADY_EXISTS", "OUT_OF_RANGE"):
         return "fail" if key is None else "ok"
     # @ELSE@
-    if code == "NOT_FOUND" and f == "read":
+    if code == "NOT_FOUND" and f in MAY_BE_ABSENT:
         return "absent"
     # @END@
     return "fail" if code in ("INVALID_ARGUMENT", "UNAUTHENTICATED", "UNIMPLEMENTED") else None
@@ -168,7 +186,7 @@ def unclear_fields(f, key, method, reply):
     """Return the fields of a reply with the status OK that may say that the request did not succeed."""
     if not isinstance(reply, dict):  # a wrapper, such as BoolValue
         reply = {"value": reply}
-    fields = list(own_fields(method.output_type, reply))
+    fields = [each for each in own_fields(method.output_type, reply) if each[0] not in ANSWER_FIELDS.get(f, ())]
     unclear = {name for name, field, value in fields if reports_error(field, value)}
     others = [each for each in fields if each[1].name not in method.input_type.fields_by_name or each[2] is False]
     if key is not None:  # the answer to a hook may well name a leader
@@ -409,7 +427,7 @@ connection = Connection()
 for line in sys.stdin:
     operation = json.loads(line)
     try:
-        outcome = answer(operation["f"], operation["key"], operation["value"])
+        outcome = answer(operation["f"], operation["key"], operation["value"], operation.get("request_id"))
     except Exception as error:
         outcome = {"type": "info", "error": f"{type(error).__name__}: {error}"}
     print(json.dumps({"id": operation["id"], **outcome}), flush=True)

@@ -9,7 +9,7 @@ jobs:
       - uses: actions/setup-python@v7
         with: {python-version: "3.12"}
       - run: pip install "@SOURCE@"
-@COMPOSE@      - run: capsize campaign --system @FOLDER@/system.toml   # seven runs with different faults; writes a summary to the page of this job
+@COMPOSE@      - run: capsize run --system @FOLDER@/system.toml   # a test for each rule of Raft; writes a summary to the page of this job
       - run: capsize replay @FOLDER@/findings   # fixed bugs: capsize shrink RUN --out @FOLDER@/findings/NAME.json
         if: ${{ !cancelled() && hashFiles('@FOLDER@/findings/**/*.json') != '' }}
       - uses: actions/upload-artifact@v7

@@ -5,6 +5,7 @@ import importlib.util
 import itertools
 import re
 import tempfile
+import tomllib
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -390,3 +391,66 @@ def test_a_stream_starts_at_the_wanted_revision(generate, start, sent, reply, me
         ("watch", {start: sent}),
     )
     assert client.events_of(3, message) == [[9, {"id": 1}]]
+
+
+STORE = """
+service Store {
+  rpc Put(Write) returns (Done); rpc Get(Key) returns (Found); rpc Delete(Key) returns (Deleted);
+  rpc CompareAndSwap(Swap) returns (Swapped); rpc GetStatus(Nothing) returns (State);
+}
+enum Role { ROLE_UNKNOWN = 0; ROLE_FOLLOWER = 1; ROLE_LEADER = 2; }
+message Nothing {}
+message Key { string key = 1; }
+message Write { string key = 1; string value = 2; int64 ttl_ms = 3; int64 expiry = 4;
+  int32 client_id = 5; int64 seq = 6; }
+message Swap { string key = 1; string expected = 2; string value = 3; }
+message Done { bool success = 1; }
+message Found { string value = 1; }
+message Deleted { bool existed = 1; }
+message Swapped { bool swapped = 1; string current = 2; string error = 3; }
+message State { Role role = 1; uint64 current_term = 2; uint64 commit_index = 3; }
+"""
+
+
+def test_the_client_deletes_and_compares_but_takes_no_refusal_for_a_mismatch(generate):
+    client = client_of(generate({"api.proto": HEAD + STORE}, spec=False))
+    assert client.request_for("cas", 3, [1, 2]) == ("compare_and_swap", {"key": "3", "expected": "1", "value": "2"})
+    replies = [{"swapped": True}, {"current": "7"}, {"current": "7", "error": "timeout"}]
+    assert [answer_to(client, "cas", [1, 2], each).get("result", "?") for each in replies] == [True, False, "?"]
+    assert answer_to(client, "delete", None, {"existed": False}) == {"type": "ok", "result": None}
+
+
+def test_a_flag_that_writes_have_too_does_not_tell_a_mismatch(generate):
+    files = generate({"api.proto": HEAD + STORE.replace("bool swapped", "bool success")}, spec=False)
+    assert client_of(files).request_for("cas", 3, [1, 2]) is None
+    assert ("cas" in files.operations, "CompareAndSwap" in files.todo[-1]) == (False, True)
+
+
+@pytest.mark.parametrize("spec", [False, True])
+@pytest.mark.parametrize("role", ["leader", "follower"])
+def test_the_client_answers_status(generate, spec, role):
+    client = client_of(generate({"api.proto": HEAD + STORE}, spec=spec))
+    reply = message_factory.GetMessageClass(client.connection.method("get_status").output_type)
+    client.connection.prepare = lambda *request: lambda: reply(role=f"ROLE_{role.upper()}", current_term=4)
+    assert client.answer("status", None, None)["result"] == {"role": role, "term": 4, "commit_index": 0}
+
+
+def test_some_writes_have_a_long_lifetime_and_a_resent_one_is_the_same(generate):
+    client = client_of(generate({"api.proto": HEAD + STORE}, spec=False))
+    request_id = {"client": 2**40 + 5, "seq": 9}
+    writes = [client.request_for("write", 3, value, request_id)[1] for value in range(20)]
+    assert {each.get("ttl_ms") for each in writes} == {None, 86_400_000}
+    assert {(each["client_id"], each["seq"], "expiry" in each) for each in writes} == {(5, 9, False)}
+    assert writes == [client.request_for("write", 3, value, request_id)[1] for value in range(20)]
+
+
+def test_the_description_has_what_the_client_has_and_only_offers_request_ids(tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("DOCKER_HOST", f"unix://{tmp_path}/no.sock")
+    Path("api.proto").write_text(HEAD + STORE)
+    assert invoke(["init"]) == 0
+    described = tomllib.loads(Path("capsize-tests/system.toml").read_text())
+    assert (described["lacks"], described["client"]["status"]) == (["get", "put", "append", "incr"], True)
+    assert "deduplicates_requests" not in described
+    assert re.search(r"deduplicates_requests.*Put.seq", capsys.readouterr().out)
+    assert "capsize run " in Path(".github/workflows/capsize.yml").read_text()
