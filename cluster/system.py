@@ -64,7 +64,7 @@ class NodeStatus:
 
 @dataclass(frozen=True, slots=True)
 class GroupStatus(NodeStatus):
-    """A node's view of one of its Raft groups (docs/how-to/test-your-server.md)."""
+    """A node's view of one of its Raft groups (docs/reference/hooks.md)."""
 
     voters: Sequence[str] = ()
     """The names of the voting nodes. If no node names them, all nodes that report the group vote."""
@@ -174,7 +174,7 @@ class System(ABC):
     deduplicates_requests: bool = False
     """Whether it applies a command only once, if that arrives several times with the same `request_id`.
 
-    Commands then carry an id, and capsize sends some of them again (docs/how-to/test-your-server.md).
+    Commands then carry an id, and capsize sends some of them again (docs/reference/client-protocol.md).
     """
     restores_online: bool = False
     """Whether `restore` needs a running cluster. capsize then starts an empty one, and calls it for its leader only."""

@@ -15,6 +15,7 @@ from capsize import api
 PAGE = Path(__file__).resolve().parent.parent / "docs" / "reference" / "python.md"
 MARK = "<!-- tools/api_page.py writes the rest of this page from the code. -->\n"
 WITH_A_PAGE = {
+    "adapter": "[Hooks](hooks.md)",
     "spec": "[The Spec class](spec.md)",
     "workloads": "[Add a workload](../how-to/extend.md)",
     "nemesis": "[Add a fault](../how-to/extend.md)",
@@ -67,17 +68,6 @@ def class_section(cls: type) -> str:
     return "\n".join([inspect.getdoc(cls), *(table if rows else ())])
 
 
-def module_section(name: str) -> str:
-    """Return one line for each function and class that a module exports."""
-    module = import_module(name)
-    lines = [f"### `{name}`", "", "| name | meaning |", "|---|---|"]
-    for exported in module.__all__:
-        value = getattr(module, exported)
-        has_docstring = inspect.isfunction(value) or (inspect.isclass(value) and value.__module__.startswith("capsize"))
-        lines.append(f"| `{exported}` | {summary(value.__doc__) if has_docstring else 'A constant or a type alias.'} |")
-    return "\n".join(lines)
-
-
 def names_table() -> str:
     """Return a row for each module that has a page, with the names that it exports."""
     lines = ["`help()` describes each of these names.", "", "| module | names | see |", "|---|---|---|"]
@@ -96,7 +86,7 @@ def page() -> str:
     ]
     parts += ["## Classes"]
     parts += [f"### `{name}`\n\n{class_section(value)}" for name, value in values.items() if inspect.isclass(value)]
-    parts += ["## Modules for extending capsize", names_table(), module_section("capsize.adapter")]
+    parts += ["## Modules for extending capsize", names_table()]
     return PAGE.read_text(encoding="utf-8").partition(MARK)[0] + MARK + "\n" + "\n\n".join(parts) + "\n"
 
 

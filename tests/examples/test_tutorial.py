@@ -25,15 +25,8 @@ from capsize.run.plan.scenarios import scenario_step
 
 ROOT = Path(__file__).resolve().parents[2]
 PAGE = (ROOT / "docs" / "tutorial.md").read_text()
-HOW_TO = (ROOT / "docs" / "how-to" / "test-your-server.md").read_text()
 PEBBLE = ROOT / "examples" / "pebble"
-COMMANDS = re.findall(r"^\$ (capsize .+)\n(\w+)", HOW_TO + PAGE, re.MULTILINE)
-
-
-@pytest.mark.parametrize("page", [PAGE, HOW_TO], ids=["tutorial", "guide"])
-def test_the_toml_file_of_the_page_is_the_example(page: str) -> None:
-    block, *_ = re.findall(r"```toml\n(.*?)```", page, re.DOTALL)
-    assert block == (PEBBLE / "pebble.toml").read_text()
+COMMANDS = re.findall(r"^\$ (capsize .+)\n(\w+)", PAGE, re.MULTILINE)
 
 
 @pytest.mark.parametrize("page", [PAGE, (ROOT / "README.md").read_text()], ids=["tutorial", "README"])
@@ -51,7 +44,7 @@ def test_the_adapter_has_at_most_60_lines() -> None:
 
 
 def test_the_pages_have_a_command_for_each_step() -> None:
-    assert [says for _, says in COMMANDS] == ["HEALTHY", "HEALTHY", "VALID", "INVALID", "SHRUNK", "VALID"]
+    assert [says for _, says in COMMANDS] == ["HEALTHY", "VALID", "INVALID", "SHRUNK", "VALID"]
 
 
 @pytest.mark.slow

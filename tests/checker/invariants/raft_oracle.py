@@ -1,7 +1,7 @@
 """A slow judge of whole traces, written from the Raft paper's Figures 2 and 3.
 
 `broken(events)` names the properties that do not hold. `events` are those of all nodes in an order in which a message
-is sent before it is received; each holds its node's whole state, as docs/reference/reference-raft.md describes it.
+is sent before it is received; each holds its node's whole state, as raft/README.md describes it.
 Nothing here is shared with the rules in checker/invariants.
 """
 

@@ -33,9 +33,7 @@ def test_a_healthy_adapter_gets_a_few_lines(examination, capfd):
     assert invoke(["doctor", "--system", "raft", "--backend", "local"]) == 0
     output = capfd.readouterr()
     assert [line.split()[:2] for line in output.err.splitlines()] == [["good", "answers"], ["note", "leader"]]
-    assert [line.split()[0] for line in output.out.splitlines()] == [
-        *("HEALTHY", "note", "evidence", "hooks", "next")
-    ]
+    assert [line.split()[0] for line in output.out.splitlines()] == [*("HEALTHY", "note", "evidence", "hooks", "next")]
     assert "2 of 3 faults" in output.out
     assert "hook 0" not in output.out
 
