@@ -313,6 +313,7 @@ SCENARIOS: Mapping[str, type[Scenario]] = dict(
             "members:leader-restarts",
             "Restart the leader of two voters when only it has the entry of its removal",
             "partition",
+            "one-way",
             "remove-member",
             "kill",
             takes_quorum=True,

@@ -7,6 +7,7 @@ import contextlib
 from capsize.cluster.node import Node
 from capsize.errors import Refused
 from capsize.run.scenarios.manual_nemesis import NotLanded
+from capsize.run.scenarios.node_watch import NodeWatch
 from capsize.run.scenarios.objects import Objects
 from capsize.run.scenarios.session import Session
 
@@ -104,7 +105,7 @@ def overwritten_change(session: Session) -> None:
     """A leader that is cut off is asked to remove all others, one after the other. Its successor overwrites that."""
     objects = session.objects(OBJECTS).fill()
     old = session.subject_leader()
-    base_index = session.status(old).base_index or 0
+    watch = session.watch(old)
     first, *rest = session.rng.sample(session.others(old), len(session.others(old)))
     with session.cut(old):
         _log_removal(session, first, via=old)
@@ -112,7 +113,7 @@ def overwritten_change(session: Session) -> None:
         were_asked = [_ask_to_remove(session, node, leader=old) for node in rest]
         _submit(session, old, objects[:2])
         _contradict(session, session.leader(without=old), old, objects)
-    _overwrite(session, old, [first, *rest], base_index=base_index)
+    _overwrite(session, old, [first, *rest], watch)
     _compare_members(session, old, session.others(old)[0], "after its change was overwritten")
     session.require(were_asked[0], f"{old.name} stepped down before it was asked for a second change")
     _reached(session, old, f"was asked for a second change, and its removal of {first.name} was overwritten")
@@ -129,24 +130,27 @@ def snapshot_during_change(session: Session) -> None:
         watch = session.watch(old)
         session.snapshot(old, verify=False)
         session.until(lambda: watch.took_snapshot() is not False, SNAPSHOT_S)
-        session.require(watch.took_snapshot() is not False, f"{old.name} took no snapshot while its change was open")
-        base_index = session.status(old).base_index
+        if (took_snapshot := watch.took_snapshot()) is False:
+            raise Refused(f"{old.name} takes no snapshot while it is cut off with an open change")
+        if took_snapshot is None:
+            session.lacks("base_index")
         session.require(objects.change(session.leader(without=old)), "no command succeeded under the new leader")
-    _overwrite(session, old, [node], base_index=base_index or 0)
+        watch = session.watch(old)
+    _overwrite(session, old, [node], watch)
     session.restart(old, wait=True)
     _reached(session, old, f"restarted from a snapshot that it took before the removal of {node.name} was overwritten")
     _compare_members(session, old, session.others(old)[0], "after its restart from that snapshot")
     session.examine(old, objects)
 
 
-def _overwrite(session: Session, old: Node, nodes: list[Node], *, base_index: int) -> None:
+def _overwrite(session: Session, old: Node, nodes: list[Node], watch: NodeWatch) -> None:
     """Close the changes. The old leader must get entries in place of its own, for a snapshot would repair it."""
     session.add_member(nodes)
     session.caught_up(old)
-    if (base := session.status(old).base_index) is None:
+    if (took_snapshot := watch.took_snapshot()) is None:
         session.lacks("base_index")
     reason = f"a snapshot replaced the log of {old.name}; let it take fewer"
-    session.require((base or 0) <= base_index, reason, snapshots="fewer")
+    session.require(not took_snapshot, reason, snapshots="fewer")
 
 
 def change_by_new_leader(session: Session) -> None:
@@ -201,10 +205,14 @@ def leader_leaves_and_restarts(session: Session) -> None:
     objects = session.objects(OBJECTS).fill()
     old = _reduce_voters(session, 2)
     watch = session.watch(old)
-    with session.cut(old):
-        _log_removal(session, old, via=old)
+    with contextlib.ExitStack() as cut_off:
+        with session.cut(old, shape="mute"):  # a leader that sees its connections break may refuse every change
+            _log_removal(session, old, via=old)
+            cut_off.enter_context(session.cut(old))
+        has_index = session.status(old).last_index is not None
         session.restart(old)
-        session.require(session.until(lambda: session.status(old).role), f"{old.name} did not start")
+        if has_index and not session.until(lambda: session.status(old).role):
+            session.lacks("last_index")  # some servers answer nothing before they know a leader
         session.require(watch.appended() is not False, f"the restart of {old.name} lost its last entry")
         _reached(session, old, "alone had the entry of its own removal, and restarted")
     try:
@@ -234,12 +242,13 @@ def _log_removal(session: Session, node: Node, *, via: Node, at: Node | None = N
     """Begin a removal that cannot commit, and wait until its entry is in the log of `at`, by default of `via`."""
     watch = session.watch(at or via)
     removal = session.begin_removal(node, via=via)
+    was_leader = session.status(via).role == "leader"
     session.until(lambda: watch.appended() or removal.done(), APPEND_S)
     appended = watch.appended()
-    if not appended and removal.done():
-        if node is via and removal.result() == "fail":
-            raise Refused(f"the leader {via.name} refused to remove itself")
-        session.require(False, f"{via.name} did not accept the removal of {node.name}")
+    is_left_out = appended is False or (appended is None and removal.done())
+    if node is via and was_leader and is_left_out and session.until(removal.done) and removal.result() == "fail":
+        raise Refused(f"the leader {via.name} refused to remove itself")  # it may have tried to hand over first
+    session.require(appended or not removal.done(), f"{via.name} did not accept the removal of {node.name}")
     _require_appended(session, appended, f"{(at or via).name} did not log the removal of {node.name}")
 
 
