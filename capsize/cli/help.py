@@ -100,7 +100,7 @@ GROUPS: Mapping[str, str] = {
 }
 """Heading -> its options, in the order of the help."""
 COMMON: Mapping[str, str] = {
-    "run": "--system --opt --select --last-failed --for --seed --workload --timeout --faults --backend --workers "
+    "run": "--system --opt --select --last-failed --for --seed --workload --faults --backend --workers "
     "--ignore --junit",
     "campaign": "--system --opt --seed --runs --workload --timeout --faults --nodes --backend --workers --ignore "
     "--junit",

@@ -84,10 +84,15 @@ def make_store(store: Path) -> None:
     write_text(store / ".gitignore", "*\n")
 
 
+def check_name(name: str) -> None:
+    """Raise UsageError if tests cannot be stored in a folder of this name."""
+    if name in (LATEST, CAMPAIGNS, SUITES):
+        raise UsageError(f"--name: the store itself has a folder called {name}; choose another name")
+
+
 def new_folder(store: Path, name: str, seed: int, started: datetime, test: str | None = None) -> Path:
     """Create a new folder for a test that starts at `started` (UTC), and return it. `test` is its name in its run."""
-    if name in (LATEST, CAMPAIGNS):
-        raise UsageError(f"--name: the store itself has a folder called {name}; choose another name")
+    check_name(name)
     stem = f"{started:%Y%m%dT%H%M%SZ}-s{seed}"
     if test is not None:
         stem += f"-{re.sub(r'[^a-z0-9]+', '-', test.lower())[:MAX_TEST_NAME].strip('-')}"

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.backends.choose import backend_for_run, try_node_image
 from capsize.config import RunConfig
+from capsize.history import store
 from capsize.run.plan.planner import RunPlan, check_backend, plan_run, prepare_systems
 from capsize.run.plan.upgrade import require_upgrade_fault
 from capsize.suite.listing import Listing
@@ -23,6 +24,7 @@ class Preparation:
 
     def check(self, config: RunConfig) -> list[RunPlan]:
         """Return the plan of each named test, or of the default faults. Raises UsageError or Refused."""
+        store.check_name(config.folder_name)
         require_upgrade_fault(config)
         configs = [config] if config.has_default_faults else [test.config for test in Listing(config).tests()]
         plans = list(map(plan_run, configs))

@@ -135,7 +135,7 @@ class Runs:
         if names:
             record = record_so_far(suite)
             self._save(suite, record)
-            for name in names:
+            for name in names if suite.error is None or suite.record.campaign else ():  # else the caller raises it
                 self._listener.test_ended(suite, suite.entries[name], record)
         if suite.is_over:
             del self._open[suite]

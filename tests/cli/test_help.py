@@ -86,7 +86,7 @@ def first_words(text):
 
 def test_the_overview_has_the_scenarios_and_the_common_faults_and_every_fault_on_request(capsys):
     short, whole = listed("", capsys), listed("--all", capsys)
-    assert {*SCENARIOS, "kill", "partition"} <= set(re.split(r"[,\s]+", short))
+    assert {*(name for name in SCENARIOS if "/" not in name), "kill", "partition"} <= set(re.split(r"[,\s]+", short))
     assert "swizzle" not in short
     assert set(FAULTS) <= set(re.split(r"[,\s]+", whole))
     assert len(short.splitlines()) <= 40

@@ -64,12 +64,13 @@ def _overview(backend: str | None, *, shows_all: bool) -> Iterator[str]:
     from capsize.cluster.loading.find import installed_systems
     from capsize.nemesis.families import TYPICAL_FAULTS, family_of
     from capsize.nemesis.faults import FAULTS
+    from capsize.nemesis.parts import is_generated_name
     from capsize.nemesis.scenario import SCENARIOS
     from capsize.workloads.registry import SYSTEM_SPECS, WORKLOADS
 
     yield from ("systems", *_wrapped("  ", installed_systems()), "")
     yield from ("workloads", *_wrapped("  ", [*WORKLOADS, *SYSTEM_SPECS]), "")
-    yield from ("scenarios", *_wrapped("  ", SCENARIOS), "")
+    yield from ("scenarios", *_wrapped("  ", (name for name in SCENARIOS if not is_generated_name(name))), "")
     faults = list(FAULTS) if shows_all else _common_faults()
     if shows_all:
         yield "faults"

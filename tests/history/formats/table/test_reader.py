@@ -343,7 +343,7 @@ def test_the_manual_has_the_names_and_words_that_are_understood() -> None:
 @pytest.mark.parametrize(
     ("encoding", "first", "second"), [("gbk", "王五", "张三"), ("cp949", "김철", "박영"), ("cp932", "田中", "表一")]
 )
-def test_values_in_an_old_encoding_stay_different(encoding: str, first: str, second: str, tmp_path: Path) -> None:
+def test_values_in_an_old_encoding_get_no_verdict(encoding, first, second, tmp_path, capsys):
     text = "{:process 0, :type :%s, :f :%s, :value %s}\n"
     events = [("write", f'"{first}"'), ("write", f'"{second}"'), ("read", f'"{first}"')]
     edn = "".join(
@@ -352,7 +352,8 @@ def test_values_in_an_old_encoding_stay_different(encoding: str, first: str, sec
     rows = f"{HEADER}0,write,x,{first},,1,2\n0,write,x,{second},,3,4\n0,read,x,,{first},5,6\n"
     for log in (edn, rows):
         (tmp_path / "history").write_bytes(log.encode(encoding))
-        assert invoke(["check", str(tmp_path / "history")]) == 1
+        assert invoke(["check", str(tmp_path / "history")]) == 254
+        assert "UTF-8" in capsys.readouterr().err
 
 
 def test_whole_times_with_a_point_have_the_unit_of_whole_times(tmp_path: Path) -> None:
