@@ -246,6 +246,7 @@ SCENARIOS: Mapping[str, type[Scenario]] = dict(
             "Play Figure 8 of the Raft paper",
             "partition",
             "shape",
+            snapshots=False,
             takes_quorum=True,
             about="leader",
         ),

@@ -21,6 +21,7 @@ from capsize.history.cluster.scenarios import is_reached
 from capsize.nemesis.rules import RULES, Caught
 from capsize.nemesis.scenario import SCENARIOS
 from capsize.run.origin.provenance import commit
+from capsize.run.plan.setup import Setup
 from capsize.run.runner import run
 
 pytestmark = [pytest.mark.slow, pytest.mark.realtime, pytest.mark.fuse]
@@ -54,9 +55,9 @@ def sound_rows():
 
 
 def play(store, name, seed, **options):
-    """Play a scenario alone, with the sizes that a default run gives it."""
+    """Play a scenario alone, with the sizes and the short ending that a default run gives it."""
     kind = SCENARIOS[name]
-    sizes = {"snapshot_every": "10000"} if kind.snapshots is False else {"snapshot_every": "20", "append_max": "2"}
+    sizes = {"snapshot_every": "10000" if kind.snapshots is False else "20", "append_max": "2"}
     config = RunConfig(
         seed=seed,
         system="raft",
@@ -69,7 +70,7 @@ def play(store, name, seed, **options):
         stop_at_anomaly=True,
         recovery_timeout_s=10.0,
     )
-    return run(config, store)
+    return run(config, store, Setup(last_checks=frozenset(), reports_pass=False))
 
 
 @pytest.mark.parametrize(("entry", "style"), list(mutant_rows()))

@@ -12,23 +12,28 @@ OPEN_FOR = (0, 0.4, 0.8, 1.2, 1.6, 2, 3)
 
 The times vary so that one of the breaks happens while the snapshot is in transit.
 """
-LARGE_VALUES = (105, 125)
+LARGE_VALUES = (104, 120)
 """Each has 50 KB, so the snapshot exceeds the 4 MB that gRPC and others allow for a message."""
+BATCH = 8
 
 
 def large_snapshot(session: Session) -> None:
     """A follower needs a snapshot of more than 5 MB."""
     node = session.follower()
     with session.cut(node):
-        objects = session.objects(session.rng.randint(*LARGE_VALUES), large=True)
-        session.require(objects.add() >= len(objects), "not every large value was written")
+        objects, wanted = session.objects(BATCH, large=True), session.rng.randint(*LARGE_VALUES)
+        written = objects.add()
+        for _ in range(2 * wanted // BATCH):  # a server that writes a large snapshot may miss some timeouts
+            if written < wanted:
+                written += session.objects(BATCH, large=True).add()
+        session.require(written >= wanted, f"only {written} of {wanted} large values were written")
         session.leave_behind(node)
         watch = session.watch(node)
-    session.reached(node, f"needed a snapshot with {len(objects)} values of 50 KB")
+    session.reached(node, f"needed a snapshot with {written} values of 50 KB")
     session.caught_up(node)
     if session.received_snapshot(watch):
-        session.reached(node, f"installed a snapshot with {len(objects)} values of 50 KB", is_late=True)
-    session.examine(node, objects[::16])
+        session.reached(node, f"installed a snapshot with {written} values of 50 KB", is_late=True)
+    session.examine(node, objects)
 
 
 def broken_transfer(session: Session) -> None:
