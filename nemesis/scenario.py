@@ -347,6 +347,7 @@ SCENARIOS: Mapping[str, type[Scenario]] = dict(
             "Let a long log of an old term stand against a short one of a later term",
             "partition",
             "kill",
+            plays=2,
             snapshots=False,
             takes_quorum=True,
             about="leader",
