@@ -352,7 +352,7 @@ def test_values_in_an_old_encoding_get_no_verdict(encoding, first, second, tmp_p
     rows = f"{HEADER}0,write,x,{first},,1,2\n0,write,x,{second},,3,4\n0,read,x,,{first},5,6\n"
     for log in (edn, rows):
         (tmp_path / "history").write_bytes(log.encode(encoding))
-        assert invoke(["check", str(tmp_path / "history")]) == 254
+        assert invoke(["check", str(tmp_path / "history")]) == 255
         assert "UTF-8" in capsys.readouterr().err
 
 
