@@ -83,9 +83,7 @@ def check_frontier(
     With `legal_only` only the beams run, and the outcome is never Illegal.
     """
     if compiled is None:
-        compiled = (
-            worth_compiling(kernel.ADVANCE, len(automaton.columns), COMPILE_FROM) or kernel.ADVANCE.has_run_long()
-        )
+        compiled = worth_compiling(kernel.ADVANCE, len(automaton.columns), COMPILE_FROM)
     if compiled or not compilation_allowed():
         return Frontier(automaton, budget, compiled=compiled).decide(legal_only)
     for max_steps in (UNCOMPILED_STEPS, UNCOMPILED_STEPS * COMPILING_TAKES):

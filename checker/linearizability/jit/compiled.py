@@ -38,7 +38,7 @@ UNCOMPILED_FACTOR = 100
 """A history this many times longer than the shortest one worth loading machine code for is worth compiling at once."""
 AT_ONCE_FACTOR = 8
 """A history this many times shorter is worth loading machine code that needs no llvmlite."""
-LOAD_AFTER_S = 0.5
+LOAD_AFTER_S = 0.05
 """Many short searches add up. After this much processor time in plain Python, loading machine code has paid."""
 
 
@@ -189,7 +189,8 @@ def worth_compiling(kernel: Kernel, size: int, min_size: int, others: tuple[Kern
     if kernel.is_compiled:
         return True
     is_long = size >= UNCOMPILED_FACTOR * min_size
-    if size < min_size and (size * AT_ONCE_FACTOR < min_size or not kernel.loads_at_once):
+    is_short = size < min_size and (size * AT_ONCE_FACTOR < min_size or not kernel.loads_at_once)
+    if is_short and not kernel.has_run_long():
         return False
     if is_long:
         return kernel.is_stored or _working_numba() is not None
