@@ -6,13 +6,15 @@ faults that ended a process.
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from itertools import pairwise
+from operator import attrgetter
 from pathlib import Path
 from typing import Any
 
-from capsize.history.cluster.node_status import Status
+from capsize.history.cluster.node_status import Status, integer
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
@@ -178,6 +180,7 @@ def polled_timeline(name: str, history: History) -> NodeTimeline:
     down = downtimes(node.name, timeline, last_us)
     statuses = [status for status in timeline.statuses if status.node == node.name]
     if statuses:
+        statuses = _with_elections(statuses, timeline) if history.group is None else statuses
         _mark_polls(node, statuses)
         node.spans, node.unconfirmed = polled_spans(statuses, down, last_us)
     else:
@@ -190,6 +193,21 @@ def polled_timeline(name: str, history: History) -> NodeTimeline:
     if node.spans:
         node.source = "recording"
     return node
+
+
+def _with_elections(statuses: list[Status], timeline: Timeline) -> list[Status]:
+    """Return a node's statuses, and one for each step of a scenario that saw it lead before a recorded poll did."""
+    node, statuses = statuses[0].node, list(statuses)
+    for step in timeline.faults.values():
+        if step.step is None or step.detail("probe").get("leader") != node:
+            continue
+        seen_ns = step.time_ns("probe") or 0
+        place = bisect_right(statuses, seen_ns, key=attrgetter("time_ns"))
+        if place == 0 or statuses[place - 1].role != "leader":
+            terms = [status.term for status in statuses[place : place + 1] if status.role == "leader"]
+            term = integer(step.detail("probe").get("term")) or next(iter(terms), None)
+            statuses.insert(place, Status(node, seen_ns, seen_ns, 0, "leader", term, 1, {}))
+    return statuses
 
 
 def _mark_polls(node: NodeTimeline, statuses: list[Status]) -> None:

@@ -58,7 +58,7 @@ class Leadership:
             for tries in range(1, TRIES + 1):
                 by = self._try(node, election=election)
                 if (leader := session.leader()) is node:
-                    step.seen = {"by": by, "tries": tries, "term": session.status(node).term}
+                    step.seen = {"leader": node.name, "by": by, "tries": tries, "term": session.status(node).term}
                     return
                 winners.append(leader.name)
             led = ", ".join(dict.fromkeys(winners))
