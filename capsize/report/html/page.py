@@ -165,6 +165,10 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
     for sentence, replies in unknown_reply_notes(verdict):
         clues += [("Note", sentence), *(("Unknown reply", reply) for reply in replies)]
     data = page_data(history, rows, faults, nodes, anomalies, drawings, orders, run.facts)
+    data["claims"] = [  # the sentence with the actual and the expected answer
+        shown(anomaly.because[0]) if anomaly.because and "wrong" in anomaly.details else None
+        for anomaly in order[:MAX_EXPLAINED]
+    ]
     style = joined_sources(STYLES)
     script = f"(() => {{\n'use strict';\n{joined_sources(SCRIPTS)}\n}})();"
     page = partial(

@@ -48,6 +48,7 @@ def test_a_sentence_leads_to_its_operation_and_back(reports: dict[str, Path], op
     link.click()
     assert page.locator("#details h3").inner_text().endswith("write [lost] 90002")
     assert "log index\n993" in page.locator("#details").inner_text()
+    assert "that 90002 was written to key lost" in page.locator("#details p.invalid").inner_text()
     assert page.locator("#board").bounding_box()["y"] < 900
     page.locator("#details button", has_text="back to the explanation").click()
     assert link.evaluate("node => node === document.activeElement")

@@ -70,6 +70,9 @@ class Bar:
 
     @property
     def short(self) -> str:
+        """Its text without the middle of a long value. A call stays whole: any argument may be the cause."""
+        if self.text.startswith(f"{self.op.f}("):
+            return self.text
         return middle_out(self.text, 80 if self.op.f == "txn" else 36)
 
     @property

@@ -62,6 +62,7 @@ function fillDetails(row) {
   const title = el('h3', `${nameOf(row)} ${brief(describe(row, true), 120)}`);
   panel.append(title, el('p', `${outcome}. ${MEANING[outcome]}`, `outcome ${outcome}`));
   for (const a of proves.get(row) || []) {
+    if (raw.anomalies[a].wrong === row && raw.claims[a]) panel.append(el('p', raw.claims[a], 'invalid'));
     panel.append(button(`Part of ${raw.anomalies[a].name}: back to the explanation`, () => back(a), 'key b'));
   }
   const list = el('dl');

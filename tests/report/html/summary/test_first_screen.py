@@ -62,6 +62,17 @@ def test_the_first_screen_has_the_summary_in_its_order_with_one_drawing(lost: Pa
     assert not re.search(r"<details[^>]* open", page[: page.index('id="timeline"')])
 
 
+@pytest.mark.parametrize(
+    ("facts", "labels"),
+    [({}, ["Not tested", "Next"]), ({"suite": "a"}, ["Not tested"]), ({"suite": "a", "test": "restart"}, [])],
+)
+def test_a_valid_test_leaves_the_next_step_to_its_run(tmp_path, facts, labels):
+    untested = {"missing": ["power loss"], "commands": [{"command": "capsize campaign"}]}
+    (tmp_path / "verdict.json").write_text(json.dumps({"valid": True, "figures": {"untested": untested}}))
+    (tmp_path / "run.json").write_text(json.dumps(facts))
+    assert re.findall(r"<dt>([^<]*)</dt>", render(tmp_path).partition("</header>")[0]) == labels
+
+
 @pytest.mark.slow
 def test_a_hunt_lets_the_report_open_with_its_own_finding(tmp_path: Path) -> None:
     keep(stored_run("reply.before_commit", "lost-write"), run := tmp_path / "run")
