@@ -10,12 +10,14 @@ import asyncio
 import json
 import logging
 import secrets
+import shlex
 from collections import Counter
 from collections.abc import AsyncIterator, Callable, Iterator
 from pathlib import Path
 from typing import Any, BinaryIO
 from urllib.parse import quote, urlencode
 
+from markupsafe import escape
 from starlette.applications import Starlette
 from starlette.concurrency import run_in_threadpool
 from starlette.middleware import Middleware
@@ -337,7 +339,8 @@ def _report(request: Request, served: Served) -> Response:
         page = served.store.read(*row.path, REPORT, most=512 << 20)
     except Absent:
         with served.store.copied(*row.path) as folder:
-            page = render(folder).encode("utf-8", "backslashreplace")
+            root = escape(shlex.quote(str(served.store.root)))  # its commands must not name the copy
+            page = render(folder).replace(str(folder.parents[1]), root).encode("utf-8", "backslashreplace")
     bar = html("bar.html.j2", row=row, whole=served.catalogue.whole_of(row)).encode()
     return HTMLResponse(page.replace(b"<body>", b"<body>" + bar, 1), headers={"content-security-policy": REPORT_POLICY})
 

@@ -78,7 +78,16 @@ class RunRow:
     @cached_property
     def words(self) -> str:
         """What a search looks through."""
-        words = [*self.path, self.system, self.workload, *self.faults, self.options, self.started, self.backend]
+        words = [
+            self.given_name,
+            self.run_id,
+            self.system,
+            self.workload,
+            *self.faults,
+            self.options,
+            self.started,
+            self.backend,
+        ]
         return " ".join([*words, self.campaign, self.commit, *dict(self.anomalies), self.because]).lower()
 
     def matches(self, term: str) -> bool:
@@ -90,6 +99,11 @@ class RunRow:
     @property
     def path(self) -> tuple[str, str]:
         return self.name, self.run_id
+
+    @property
+    def given_name(self) -> str:
+        """The folder of its tests in the store: its --name, or else its workload."""
+        return self.name if self.record is None else (self.record.folder or self.workload).partition("/")[0]
 
     @property
     def hunt(self) -> str:

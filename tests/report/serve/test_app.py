@@ -280,6 +280,11 @@ def test_a_run_without_a_report_gets_one_drawn_and_nothing_is_written(server: Se
     assert sorted(path.name for path in (store / "kv" / "20261123T111500Z-s9").iterdir()) == before
 
 
+def test_a_drawn_report_names_the_run_in_the_store(server, store):
+    (store / RUN.removeprefix("/run/") / "report.html").unlink()
+    assert f"capsize shrink {store}/register/20261123T101502Z-s2<" in server.get(f"{RUN}/report.html")[2]
+
+
 def test_the_campaigns_page_names_what_could_not_run(server: Server) -> None:
     page = server.get("/campaign/20261123T101500Z-s1")[2]
     assert "Could not run" in page

@@ -41,6 +41,13 @@ def store(build: Callable[..., Path], tmp_path_factory: pytest.TempPathFactory) 
         {"folder": f"register/20261123T10150{seed}Z-s{seed}", "exit_code": 0} for seed in (1, 2, 3)]}  # fmt: skip
     (root / "campaigns").mkdir()
     (root / "campaigns" / "20261123T101500Z-s1.json").write_text(json.dumps(roll))
+    finding = root / "register" / "findings" / "lost-write"
+    finding.mkdir(parents=True)
+    (root / "register" / "hunt.json").write_text(json.dumps({"status": "3 runs", "owner": run["owner"]}))
+    first = {"trial": {"schedule": {"steps": []}}, "evidence": "20261123T101502Z-s2"}
+    found = {"name": "lost-write", "status": "new", "runs": 1, "open": True, "first": first, "smallest": None}
+    (finding / "finding.json").write_text(json.dumps(found))
+    (finding / "issue.md").write_text("# A write is lost")
     return root
 
 
@@ -219,7 +226,7 @@ def test_a_report_cannot_reach_the_pages_around_it(visit: Visit, url: str) -> No
 @pytest.mark.long
 def test_a_campaign_shows_its_runs(visit: Visit) -> None:
     page = visit("/campaigns")
-    page.click("main table a")
+    page.click("a[href^='/campaign/']")
     page.wait_for_url("**/campaign/*")
     assert states(page) == ["invalid", "unknown", "valid"]
     assert "lost-write in 1 of 3 runs" in page.locator("main").inner_text()
@@ -278,6 +285,17 @@ def test_the_list_cuts_no_text(visit: Visit) -> None:
     page = visit("/", 1280, 800, still=True)
     cells = page.locator("table.runs td")
     assert cells.evaluate_all("cells => cells.length && cells.every((cell) => cell.scrollWidth <= cell.clientWidth)")
+
+
+def test_a_hunt_leads_to_its_finding_and_its_runs(visit):
+    page = visit("/hunt/register", 360, 740)
+    assert "running" in page.inner_text("main")
+    assert page.evaluate("document.documentElement.scrollWidth") <= 360
+    page.click("main a >> text=report")
+    page.wait_for_url("**/20261123T101502Z-s2/report.html")
+    page.go_back()
+    page.click("text=list its runs")
+    page.wait_for_selector("tr[data-state=invalid]")
 
 
 @pytest.fixture
