@@ -12,6 +12,7 @@ from scripted_runs import HOSTILE, play, record_of
 
 from capsize.cluster.backends.run_manifest import ProcessIdentity
 from capsize.history.suite_record import Result
+from capsize.masking import add_secret
 from capsize.report.serve.confined import Confined
 from capsize.report.serve.disk_pages import MAX_LISTED, write_index, write_run_page
 from capsize.report.serve.run_list import Catalogue, choose
@@ -64,6 +65,16 @@ def test_users_text_stays_text(store, tmp_path):
     for page in (write_run_page(tmp_path, record), tmp_path / "index.html"):
         assert "&lt;script&gt;" in page.read_text()
         assert not re.search("<script|\u202e", page.read_text())
+
+
+@pytest.mark.parametrize("secret", ["1234", "p<ss&\"word'" * 9])
+def test_an_option_that_is_a_secret_is_in_no_page(store, tmp_path, monkeypatch, secret):
+    monkeypatch.setattr("capsize.masking._rules", [])
+    add_secret(secret, "password")
+    record = replace(record_of(store), options={"password": secret})
+    record.write(tmp_path)
+    for page in (write_run_page(tmp_path, record), tmp_path / "index.html"):
+        assert re.findall(r"password=([^ <]*)", page.read_text()) == ["***"]
 
 
 def test_a_seed_or_a_verdict_finds_only_its_runs(store):

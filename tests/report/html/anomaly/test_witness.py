@@ -8,7 +8,7 @@ from capsize.trace.seeking_reader import Traces
 
 
 def test_a_proof_shows_every_argument_of_a_call():
-    arguments = (("room", "the large hall"), ("day", 17), ("guest", "somebody else"))
+    arguments = {"room": "the large hall", "day": 17, "guest": "somebody else"}
     op = Operation(
         process=1, f="book", key=1, value=arguments, result=True, outcome="ok", call=0, ret=1, call_ns=0, return_ns=1
     )
