@@ -129,7 +129,8 @@ def test_what_may_be_the_servers_bug_is_a_note_and_no_fault_of_the_adapter(
 @pytest.mark.realtime
 def test_the_logs_of_a_cluster_that_does_not_start_are_kept(tmp_path: Path) -> None:
     found = examine(lambda: guard(wrong.CannotStart()), lambda label: LocalBackend(label, disk="plain"), logs=tmp_path)
-    assert f"the nodes' logs are in {tmp_path}" in bad(found)["start"]
+    (start,) = (result for result in found.results if result.verdict == "bad")
+    assert f"the nodes' logs are in {tmp_path}" in " ".join(start.lines)
     assert "no such option: --peers" in (tmp_path / "n1" / "node.log").read_text()
 
 

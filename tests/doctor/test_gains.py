@@ -74,7 +74,7 @@ def plain(label: str) -> LocalBackend:
 def test_after_a_check_that_loses_the_cluster_the_others_are_skipped() -> None:
     results = examine(lambda: guard(StartsOnce()), plain, nodes=1, only=("wipe", "logs")).results
     assert [(result.check, result.verdict) for result in results[1:]] == [("wipe", "bad"), ("logs", "skipped")]
-    assert "`setup`" in results[1].message
+    assert "`setup`" in " ".join(results[1].lines)
 
 
 @pytest.mark.slow

@@ -51,6 +51,8 @@ class ScenarioPlayer:
         self._steps = [
             each for each in enumerate(run.plan.schedule.steps, start=1) if isinstance(each[1].fault, Scenario)
         ]
+        self._hooks = frozenset(run.plan.system.capabilities())
+        """An adapter may ask its servers for these, so they are read while the cluster runs."""
         self._session = Session(run)
         self._session.connect()
         self._session.recall(run.plan.setup)
@@ -83,8 +85,7 @@ class ScenarioPlayer:
 
     def traits(self) -> Traits:
         """Return what is known about the server now."""
-        plan = self._run.plan
-        return replace(self._session.traits(), has_groups=plan.has_groups, hooks=frozenset(plan.system.capabilities()))
+        return replace(self._session.traits(), has_groups=self._run.plan.has_groups, hooks=self._hooks)
 
     def start_scenarios(self, seconds: float, has_anomaly: Callable[[], bool]) -> None:
         """Pause the random load, and start to play the scenarios.
