@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 from retry import expect_exit
 
-from capsize.cluster.backends.run_manifest import run_manifests
+from capsize.cluster.backends.run_manifest import ProcessIdentity, run_manifests
 from capsize.config import DEFAULT, DEFAULT_RUNS
 from capsize.nemesis.scenario import SCENARIOS
 
@@ -39,19 +39,39 @@ def run(backend: str, store: Path, *words: str, expect: int) -> tuple[dict[str, 
     return result, done.stderr
 
 
+def rows_in(store):
+    return {
+        test["name"]: test for path in store.glob("suites/*.json") for test in json.loads(path.read_text())["tests"]
+    }
+
+
+def leftovers(store):
+    """Return the manifests, processes and mounts that the tests of a store still have."""
+    labels = {json.loads(path.read_text())["label"] for path in store.glob("*/2*/run.json")}
+    found = [manifest.label for manifest in run_manifests() if manifest.label in labels]
+    found += [pid.name for pid in Path("/proc").glob("[0-9]*") if any(of_run(pid, label) for label in labels)]
+    return found + [label for label in labels if label in Path("/proc/mounts").read_text()]
+
+
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("backend", BACKENDS)
-def test_the_clean_raft_is_valid_and_every_default_fault_lands_in_its_turn(backend: str, tmp_path: Path) -> None:
+def test_the_clean_raft_is_valid_and_every_test_has_its_turn(backend: str, tmp_path: Path) -> None:
     """On a busy machine, the load can end before the last faults have their turn; the verdict must then say so."""
     result, progress = run(backend, tmp_path, "--seed", "7", expect=0)
     assert result["valid"] is True
-    folder = Path(result["folder"])
+    tests = rows_in(tmp_path)
+    assert {name.partition("#")[0] for name in tests} == {*SCENARIOS, "random", "aged"}
+    assert {test["result"] for test in tests.values()} <= {"passed", "played", "missed", "skipped"}
+    folders = [test["folder"] for test in tests.values() if test["folder"]]
+    assert len(set(folders)) == len(folders)
+    folder = tmp_path / tests["random"]["folder"]
     record = json.loads((folder / "run.json").read_text())
-    faults, default = result["figures"]["health"]["faults"], DEFAULT_RUNS[DEFAULT]
+    faults = json.loads((folder / "verdict.json").read_text())["figures"]["health"]["faults"]
+    default = DEFAULT_RUNS[DEFAULT]
     steps = json.loads((folder / "schedule.json").read_text())["steps"]
     required = {step["kind"] for step in steps if not step.get("optional")}
     planned = {usual[0] for usual in (*default.faults, default.outage)}
-    assert {step["kind"] for step in steps} == planned | (SCENARIOS.keys() - record["unplayable"].keys())
+    assert {step["kind"] for step in steps} == planned
     assert required == planned - {"crash-point"} <= set(faults)
     faults = {kind: count for kind, count in faults.items() if kind in planned}
     had_turn = record["kinds"]
@@ -64,7 +84,7 @@ def test_the_clean_raft_is_valid_and_every_default_fault_lands_in_its_turn(backe
     assert progress.splitlines()[0].startswith(f"backend   {backend}: ")
     assert Path(result["report"]).read_text().lstrip().startswith("<!doctype html>")
     assert (folder / "nodes" / "n1" / "node.log").exists()
-    assert record["label"] not in {manifest.label for manifest in run_manifests()}
+    assert leftovers(tmp_path) == []
 
 
 @pytest.mark.root
@@ -167,10 +187,45 @@ def test_a_signal_heals_judges_and_cleans_up(number: signal.Signals, tmp_path: P
     out, err = running.communicate(timeout=180)
     assert running.returncode == 2, err
     assert out.startswith("UNKNOWN")
-    assert f"interrupted ({number.name})" in out
+    assert f"interrupted by {number.name}" in out
     assert (folder / "report.html").exists()
     label = json.loads((folder / "run.json").read_text())["label"]
     assert not [pid for pid in Path("/proc").glob("[0-9]*") if of_run(pid, label)]
+
+
+def wait_until(condition, within_s):
+    deadline = time.monotonic() + within_s
+    while not (found := condition()) and time.monotonic() < deadline:
+        time.sleep(0.1)
+    return found
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("backend", ["local", pytest.param("docker", marks=[pytest.mark.docker, pytest.mark.long])])
+@pytest.mark.parametrize("event", ["Ctrl-C", "kill of capsize", "kill of a worker"])
+def test_with_several_workers_no_finished_test_is_lost_and_nothing_is_left(event, backend, tmp_path):
+    names = ["restart", "new-leader", "old-leader:deaf", "old-leader:paused", "old-leader:cut-off"]
+    words = ["run", "--backend", backend, "--store", str(tmp_path), "--workers", "2", "--seed", "9"]
+    words += [word for name in names for word in ("-k", name)]
+
+    def busy_workers():
+        unfinished = [path for path in tmp_path.glob("*/2*/run.json") if not path.with_name("verdict.json").exists()]
+        owners = {ProcessIdentity.parse(json.loads(path.read_text())["owner"]).pid for path in unfinished}
+        return len(owners - {running.pid}) == 2 and owners
+
+    with subprocess.Popen([*CAPSIZE, *words], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as running:
+        workers = wait_until(busy_workers, 120)
+        finished = {name: test for name, test in rows_in(tmp_path).items() if test["result"] == "passed"}
+        if workers and event == "kill of a worker":
+            os.kill(min(workers), signal.SIGKILL)
+        else:
+            running.send_signal(signal.SIGINT if event == "Ctrl-C" else signal.SIGKILL)
+        output, _ = running.communicate(timeout=240)
+    assert workers, output
+    assert finished, output
+    assert {name: rows_in(tmp_path)[name] for name in finished} == finished
+    assert wait_until(lambda: not leftovers(tmp_path), 60), leftovers(tmp_path)
+    expect_exit(running.returncode, {"Ctrl-C": 2, "kill of capsize": -9, "kill of a worker": 0}[event], output)
 
 
 @pytest.mark.root
