@@ -12,6 +12,7 @@ from capsize.analysis import scenario_results
 from capsize.analysis.ignoring import DID_NOT_RECOVER, Ignored, finding_name
 from capsize.analysis.scenario_checklist import PROBLEM
 from capsize.analysis.scenario_results import Outcome, ScenarioResult, Unplayed, describe_lack, results_of
+from capsize.checker.cluster.expectations import IN_TIME
 from capsize.checker.liveness.stall import STALLS
 from capsize.diagnosis.root_cause import find_root_cause, first_sentence
 from capsize.diagnosis.root_cause.consequences import DISKS
@@ -138,7 +139,7 @@ def failure_of(verdict: Verdict, ignored: Ignored) -> Played:
         anomaly=DID_NOT_RECOVER if lead is None else finding_name(lead),
         known_bug=None if lead is None or lead.known_bug is None else lead.known_bug.name,
         ignored=ignored,
-        is_stall=all(anomaly.name in STALLS for anomaly in verdict.anomalies),
+        is_stall=all(anomaly.name in STALLS or IN_TIME in anomaly.details for anomaly in verdict.anomalies),
     )
 
 

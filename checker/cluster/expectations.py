@@ -9,6 +9,7 @@ from capsize.history.verdict import Anomaly, Facts, Verdict
 
 NAME = "expectations"
 EXPECTATION, EXPECTATION_FAILED = "expectation", "expectation-failed"
+IN_TIME = "in_time"
 
 
 def check_expectations(timeline: Timeline) -> list[Verdict]:
@@ -21,6 +22,8 @@ def _anomaly(line: Line) -> Anomaly:
     value = JsonObject.of(line.value)
     details = {"file": value.text("file"), "line": value.whole("line"), "message": value.text("message")}
     because = f"The expectation in {details['file']}:{details['line']} failed: {details['message']}"
+    if value.get(IN_TIME):
+        details[IN_TIME] = True
     facts = Facts(kind=EXPECTATION_FAILED, time_ns=line.time_ns)
     return Anomaly(
         EXPECTATION_FAILED, (because,), details={**details, "at_s": round(line.time_ns / 1e9, 3)}, facts=facts

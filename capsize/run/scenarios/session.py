@@ -15,7 +15,7 @@ from functools import cached_property
 from random import Random
 from typing import Any
 
-from capsize.checker.cluster.expectations import EXPECTATION
+from capsize.checker.cluster.expectations import EXPECTATION, IN_TIME
 from capsize.cluster.node import Node
 from capsize.cluster.system import System
 from capsize.errors import Refused, UsageError
@@ -421,8 +421,11 @@ class Session(ClusterControl):
         return RecordedClient(worker, self.run.plan.workload, self.waiter, is_plain=self._within is not None)
 
     # -- the end of a scenario ---------------------------------------------------------------------------------------
-    def expect(self, condition: object, message: str) -> None:
-        """Make the run invalid, and end the scenario, unless `condition` is true. `message` says what is wrong."""
+    def expect(self, condition: object, message: str, *, in_time: bool = False) -> None:
+        """Make the run invalid, and end the scenario, unless `condition` is true. `message` says what is wrong.
+
+        `in_time` says that it is false if a wait was in vain. A busy machine can cause that, as it can cause a stall.
+        """
         __tracebackhide__ = True
         if callable(condition):
             raise UsageError("expect got a function, which is always true; call it, or pass it to until first")
@@ -430,7 +433,7 @@ class Session(ClusterControl):
             self.require(not self.waiter.is_cancelled, "the run ended first")  # that may be why it is false
             file, line = calling_line()
             value = {"file": file, "line": line, "message": str(message), "within": self._within}
-            self.run.recorder.nemesis(EXPECTATION, value)
+            self.run.recorder.nemesis(EXPECTATION, value | {IN_TIME: in_time})
             raise ExpectationFailed(f"{file}:{line}: {message}")
 
     def reached(self, node: Nodes | None, event: str, **evidence: Any) -> None:

@@ -77,7 +77,9 @@ def _compare_members(session: Session, node: Node, witness: Node, when: str) -> 
     own, others = (", ".join(names) for names in lists)
     with contextlib.suppress(NotLanded, Refused):  # with the wrong voters, it might refuse the members that return
         session.lead(witness)
-    session.expect(False, f"{when}, {node.name} names the voters {own}, but {witness.name} names {others}")
+    session.expect(
+        False, f"{when}, {node.name} names the voters {own}, but {witness.name} names {others}", in_time=True
+    )
 
 
 def learner(session: Session) -> None:
@@ -222,7 +224,9 @@ def leader_leaves_and_restarts(session: Session) -> None:
         voters = session.voters()
         session.require(all(session.status(each).role for each in voters), "a voter does not answer")
         session.expect(
-            False, f"{' and '.join(each.name for each in voters)} run and are connected, but elect no leader"
+            False,
+            f"{' and '.join(each.name for each in voters)} run and are connected, but elect no leader",
+            in_time=True,
         )
     session.add_member(old)
     session.examine(session.leader(), objects)

@@ -1,0 +1,15 @@
+import pytest
+
+from capsize.analysis.ignoring import Ignored
+from capsize.checker.cluster.expectations import check_expectations
+from capsize.history.cluster.timeline import Timeline
+from capsize.suite.playing import failure_of
+
+
+@pytest.mark.parametrize("in_time", [False, True])
+def test_only_an_expectation_that_has_waited_is_treated_like_a_stall(in_time):
+    value = {"file": "mine.py", "line": 3, "message": "no leader", "in_time": in_time}
+    line = {"process": "nemesis", "type": "info", "f": "expectation", "value": value, "time_ns": 1}
+    (verdict,) = check_expectations(Timeline([line]))
+    played = failure_of(verdict, Ignored.of(verdict, ()))
+    assert (played.exit_code, played.is_stall) == (1, in_time)
