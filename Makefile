@@ -106,7 +106,7 @@ docs: $(VENV)/.docs          ## the pages as a site, searchable, in build/docs; 
 	cp build/docs/README.html build/docs/index.html
 
 pages: $(VENV)/.runtime      ## write the pages that come from the code or from recorded figures
-	for tool in api_page commands_page findings_pages invariants_page operations_page planted_page rules_page; do $(BIN)/python tools/$$tool.py || exit; done
+	for tool in api_page findings_pages invariants_page operations_page planted_page rules_page; do $(BIN)/python tools/$$tool.py || exit; done
 
 measure: $(VENV)/.dev        ## measure what the docs quote (ARGS=check, transactions, simulator, runs, relay or report)
 	$(BIN)/python bench/measure.py $(ARGS)

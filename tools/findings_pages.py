@@ -29,8 +29,9 @@ It prints the plain `capsize` commands; with `--runs 0` it does nothing else. Ru
 
 *Seen* counts the runs that showed the bug. A row claims what its runs showed, for this version and this schedule.
 The rows are a regression suite: the options of each were chosen to show its bug, and capsize was developed with them.
-They do not say how often a default run finds it. Counts on the linked pages that are not in this table come from
-one-off experiments, which no command repeats.
+They do not say how often a default run finds it. Commands with default faults were counted with all their scenarios
+on one cluster, and not again with a cluster for each test; they may need other seeds. Counts on the linked pages that
+are not in this table come from one-off experiments, which no command repeats.
 A linked name leads to the cause, and to a way out if one is known.
 
 ## No public report found

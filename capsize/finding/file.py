@@ -1,4 +1,4 @@
-"""A finding, and the file that users commit or send. docs/how-to/confirm-a-repair.md lists its keys."""
+"""A finding, and the file that users commit or send. `Finding.to_json` has its keys."""
 
 from __future__ import annotations
 

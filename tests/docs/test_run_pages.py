@@ -1,10 +1,9 @@
-"""The pages on commands, faults, workloads and error messages say what the code knows."""
+"""The pages on faults, workloads and error messages say what the code knows."""
 
 import ast
 import dataclasses
 import json
 import re
-import runpy
 from pathlib import Path
 
 import pytest
@@ -29,12 +28,6 @@ def read(page: str) -> str:
 def defined(text: str) -> set[str]:
     """Return the names with which rows of tables and items of lists begin."""
     return set(re.findall(r"^[|-] `([^`]+)`", text, re.MULTILINE))
-
-
-@pytest.mark.slow
-def test_the_options_are_those_of_the_command_line():
-    page = runpy.run_path(str(ROOT / "tools" / "commands_page.py"))["page"]()
-    assert read("reference/commands.md") == page, "run make pages"
 
 
 def test_the_page_of_faults_describes_every_fault_and_no_other():
@@ -98,7 +91,7 @@ def test_every_target_mix_and_default_run_is_described():
     assert set(SYMBOLS) <= defined(schedules)
     intervals = re.findall(r"^\| `(\w+)` \|.*\| ([\d.]+) s \|$", schedules, re.MULTILINE)
     assert {mix: float(seconds) for mix, seconds in intervals} == INTERVAL_S
-    assert re.findall(r"^\| \d \| `(.+?)`", read("how-to/run-a-campaign.md"), re.MULTILINE) == list(DEFAULT_RUNS)
+    assert re.findall(r"^\| `(default.*?)`", read("how-to/run-a-campaign.md"), re.MULTILINE) == list(DEFAULT_RUNS)
 
 
 def messages(source: str) -> list[str]:

@@ -27,7 +27,7 @@ def test_the_page_stays_short():
 def test_the_files_of_the_page_are_healthy_and_find_its_bug(tmp_path, monkeypatch, capfd):
     without = shutil.ignore_patterns("system.toml", "client", "bin", "store")
     monkeypatch.chdir(shutil.copytree(ROOT / "bench" / "planted" / "raftkv", tmp_path / "raftkv", ignore=without))
-    assert invoke(["init"]) == 0
+    assert invoke(["init", "--lang", "python"]) == 0
     description = re.search(r"```toml\n(.*?)```", PAGE, re.DOTALL)[1]
     answer = re.search(r"```python\n(.*?)```", PAGE, re.DOTALL)[1]
     client = Path("capsize-tests/client.py")
