@@ -204,7 +204,8 @@ def split_vote(session: Session) -> None:
         with contextlib.ExitStack() as down:
             with session.delay(rest, 1000 * election_s * session.rng.uniform(0.4, 0.6)):
                 down.enter_context(session.nemesis("kill", on=away))
-                rivals, term = session.until(partial(_outcome, session, rest, old_term)) or ([], None)
+                outcome = session.until(partial(_outcome, session, rest, old_term))
+            rivals, term = outcome or ([], None)
             if rivals:
                 event = f"stood against {rivals[1].name}{f' in term {term}' if term else ''}, so the vote was split"
                 session.reached(rivals[0], event, saw={each.name: {"term": term} for each in rivals})
@@ -252,7 +253,8 @@ def rival_candidates(session: Session) -> None:
             event = f"was asked by two candidates{f' of term {term}' if term else ''}"
             session.reached(voter, event, saw={voter.name: {"term": term}})
             writes = [session.beside(partial(objects.add, each)) for each in leaders]
-            session.until(lambda writes=writes: all(each.done() for each in writes), election_s)
+            for write in writes:
+                session.until(write.done, election_s)
         session.caught_up()
         objects.examine()
         return
