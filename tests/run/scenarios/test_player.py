@@ -19,10 +19,10 @@ from capsize.history import load_history
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.verdict import Axis
 from capsize.nemesis.faults import find
-from capsize.nemesis.scenario import SCENARIOS
 from capsize.run.clients.lanes import Answer
 from capsize.run.phases.ending import Ending
 from capsize.run.plan.planner import CreatedCluster
+from capsize.run.plan.setup import Setup
 from capsize.run.runner import run
 from capsize.run.scenarios import player
 from capsize.run.scenarios.builtin import FUNCTIONS
@@ -292,11 +292,13 @@ def test_a_built_in_scenario_may_inject_only_what_its_row_declares_or_the_adapte
 
     monkeypatch.setitem(FUNCTIONS, "second-term", second_term)
     monkeypatch.setattr(FakeSystem, "default_faults", [("pause-process",)])
-    others = ",".join(name for name in SCENARIOS if name != "second-term")
-    config = RunConfig(seed=7, system="fake_cluster:FakeSystem", nodes=3, skip_faults=others, time_limit_s=2.0)
+    config = RunConfig(seed=7, system="fake_cluster:FakeSystem", nodes=3, faults=("second-term",))
     world = World(3)
     finished = run(
-        config, tmp_path, open_backend=lambda plan, _: CreatedCluster(cluster_of(world, plan.system), "fake")
+        config,
+        tmp_path,
+        Setup(is_chosen=True),
+        open_backend=lambda plan, _: CreatedCluster(cluster_of(world, plan.system), "fake"),
     )
     faults = Timeline.of(load_history(finished.folder / "history.jsonl")).faults.values()
     assert {each.name for each in faults if each.step is None} == {"pause-process"}
