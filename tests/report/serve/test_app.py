@@ -47,6 +47,7 @@ def store(build: Callable[..., Path], tmp_path_factory: pytest.TempPathFactory) 
         folder = build(root / "register" / f"20261123T10150{seed}Z-s{seed}", kind, pace_s=0.2, seed=seed)
         run = json.loads((folder / "run.json").read_text())
         run |= {"campaign": "20261123T101500Z-s1", "started_at": f"2026-11-23T10:15:0{seed}+00:00"}
+        run["waits_s"] = {"run": {"the checkers": seed}}
         (folder / "run.json").write_text(json.dumps(run))
         verdict = json.loads((folder / "verdict.json").read_text())
         verdict["figures"]["health"]["faults"] = {"partition": {"intended": 1, "landed": 1}}
