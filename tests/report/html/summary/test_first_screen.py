@@ -149,7 +149,8 @@ def test_the_text_to_copy_is_the_issue_and_never_that_of_another_verdict(
     assert before == offered(render(folder)) == (folder / "issue.md").read_text()
     (folder / "issue.md").write_text("# another verdict\n")
     assert offered(render(folder)) == before
-    assert "```\ncapsize simulate --seed 1\n```" in offered(lost.read_text())
+    seed = StoredRun.read(lost.parent).facts.whole("seed")
+    assert f"```\ncapsize simulate --seed {seed}\n```" in offered(lost.read_text())
     assert "Copy as text</button>" not in render(build(tmp_path / "valid", "valid", seconds=5, pace_s=0.5))
 
 
