@@ -69,11 +69,6 @@ class ScenarioPlayer:
         return self._session
 
     @property
-    def has_scenarios(self) -> bool:
-        """Whether the schedule has a scenario."""
-        return bool(self._steps)
-
-    @property
     def is_playing(self) -> bool:
         """Whether the scenarios, or the last look at every node, are still under way."""
         return self._thread is not None and self._thread.is_alive() and not self._is_abandoned
