@@ -53,7 +53,8 @@ def run(
             Path(store),
             listener,
             title=f"capsize run {config.workload}",
-            selection=Selection(name_list(select), last_failed, shard),
+            selection=Selection(name_list(select), shard),
+            last_failed=last_failed,
             for_s=at_least,
             workers=str(workers),
             ignore=name_list(ignore),
@@ -69,6 +70,7 @@ def run_once(
     *,
     title: str,
     selection: Selection | None = None,
+    last_failed: bool = False,
     for_s: float | None = None,
     workers: str = "1",
     ignore: Sequence[str] = (),
@@ -81,16 +83,18 @@ def run_once(
     from capsize.suite.playing import PlayTest
     from capsize.suite.preparation import Preparation
     from capsize.suite.runs import Runs
-    from capsize.suite.selection import Selection
+    from capsize.suite.selection import Selection, after_last_run
     from capsize.suite.suite import Suite
     from capsize.suite.workers import open_workers
 
     ci_output.refuse_foreign(junit, summary)
-    config = replace(config, ignores_anomalies=bool(ignore))
-    argv = sys.argv if listener.is_command else shlex.split(config.command())
+    config, selection = replace(config, ignores_anomalies=bool(ignore)), selection or Selection()
     with RunDelivery(listener, title=title, junit=junit, summary=summary) as delivery:
+        if last_failed:
+            config, selection = after_last_run(config, selection, store)
+        argv = sys.argv if listener.is_command else shlex.split(config.command())
         listing, task = Preparation(listener.log).listing(config), PlayTest(store, tuple(argv), tuple(ignore))
-        suite = Suite(listing, task, selection=selection or Selection(), for_s=for_s)
+        suite = Suite(listing, task, selection=selection, for_s=for_s)
         is_here = suite.is_single and "://" not in workers
         with open_workers("1" if is_here else workers, listener.log, clusters=[config], overbook=True) as pool:
             interruption = Runs([suite], delivery).play(pool)

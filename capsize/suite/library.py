@@ -36,6 +36,8 @@ class PlayLibrary:
 
     root: Path
     ignore: tuple[str, ...] = ()
+    keeps_pass: bool = False
+    """Whether it otherwise stores a valid run, because no other test can give the run a folder."""
 
     def execute(self, test: PlannedTest, /) -> Played:
         """Play the most promising scripts, and then random runs."""
@@ -52,32 +54,37 @@ class PlayLibrary:
             close(testbed.core)
 
     def _simulate(self, testbed: SimulatedCore, test: PlannedTest) -> Played:
-        trials, valid = _trials(testbed, test.config.seed), 0
+        trials, valid = _trials(testbed, test.config.seed), list[Trial]()
         ignored: Played | None = None
         while batch := list(islice(trials, BATCH_SIZE)):
             for result in testbed.execute_all(batch):
-                valid += result.valid is True
+                if result.valid is True:
+                    valid.append(result.trial)
                 if result.valid is False and (ignored is None or not result.first_of(self._ignore)):
-                    failure = self._keep(testbed, result.trial, test)
+                    failure = self._failure(self._keep(testbed, result.trial, test))
                     if failure.result == Result.FAILED:
                         return failure
                     ignored = failure
-        if not valid and ignored is None:
+        if ignored is not None:
+            return ignored
+        if not valid:
             return Played(Result.MISSED, f"no simulated run of {testbed.about} proved anything")
-        return ignored or Played(Result.PASSED, f"{testbed.about} was right in {valid} simulated runs")
+        finished = self._keep(testbed, valid[-1], test) if self.keeps_pass else None
+        return Played(Result.PASSED, f"{testbed.about} was right in {len(valid)} simulated runs", finished=finished)
 
     @property
     def _ignore(self) -> list[str]:
         return [name.removeprefix(PREFIX) for name in self.ignore if name.startswith(PREFIX)]
 
-    def _keep(self, testbed: SimulatedCore, trial: Trial, test: PlannedTest) -> Played:
+    def _keep(self, testbed: SimulatedCore, trial: Trial, test: PlannedTest) -> Finished:
         config = test.config
         folder = store.new_folder(self.root, config.folder_name, config.seed, datetime.now(UTC), test.name)
         testbed.keep(trial, folder, testbed.repeat(trial))
-        verdict = StoredRun.read(folder).verdict
-        ignored = Ignored.of(verdict, self._ignore)
-        played = failure_of(verdict, replace(ignored, names=tuple(PREFIX + name for name in ignored.names)))
-        finished = Finished(config, folder, verdict, folder / store.REPORT)
+        return Finished(config, folder, StoredRun.read(folder).verdict, folder / store.REPORT)
+
+    def _failure(self, finished: Finished) -> Played:
+        ignored = Ignored.of(finished.verdict, self._ignore)
+        played = failure_of(finished.verdict, replace(ignored, names=tuple(PREFIX + name for name in ignored.names)))
         return replace(played, finished=finished, anomaly=f"{PREFIX}{played.anomaly}", is_stall=False)
 
 

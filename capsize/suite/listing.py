@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import itertools
+import re
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import cached_property
 
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.loading.find import load
 from capsize.config import DEFAULT, DEFAULT_RUNS, RunConfig, SchedulePattern, is_given
+from capsize.errors import UsageError
 from capsize.nemesis.faults import choose
 from capsize.nemesis.faults.skip_time import SkipTime
 from capsize.nemesis.part_coverage import PartCoverage, Play, cost
@@ -92,7 +95,8 @@ class Listing:
             later = itertools.islice(generated, (number - 1) * GENERATED_PER_RUN, number * GENERATED_PER_RUN)
             kinds = [*kinds[number - 1 :: len(DEFAULT_RUNS) - 1], *later]
         tests = [test for kind in kinds for test in self._chosen_scenario(kind)]
-        checks = LastCheck if self.config.then else (LastCheck.EVERY_NODE, LastCheck.HIDDEN_RETRIES)
+        makes_all = self.config.then or is_given(self.config, "time_limit_s")  # a limit may cut all other tests off
+        checks = LastCheck if makes_all else (LastCheck.EVERY_NODE, LastCheck.HIDDEN_RETRIES)
         tests.append(PlannedTest(RANDOM, self.config, _chosen(*checks), estimate_s=2 * LONG_S))
         tests += [self._aged(AGED), *self._tests_of_class()]
         if "library" in self._plan(self.config).system.capabilities():
@@ -105,6 +109,18 @@ class Listing:
             if number % AGED_EVERY == 0:
                 yield replace(self._aged(f"{AGED}#{number // AGED_EVERY + 1}"), is_extra=True)
             yield replace(self._chosen_scenario(kind)[0], is_extra=True)
+
+    def extra_test(self, name: str) -> PlannedTest | None:
+        """Return the test of this name, if `extra_tests` could yield one."""
+        if not self.config.has_default_faults:
+            return None
+        if re.fullmatch(rf"{AGED}#\d+", name):
+            return self._aged(name)
+        word = name.partition("#")[0]
+        with suppress(UsageError):  # the name may be a pattern
+            if word not in SCENARIOS and (kind := built_in_scenario(word)) is not None:
+                return self._chosen_scenario(kind)[0]
+        return None
 
     def _generated(self, seed: int) -> Iterator[type[Scenario]]:
         plan = self._plan(self.config)
@@ -136,6 +152,7 @@ class Listing:
 
     def _tests_of_class(self) -> Iterator[PlannedTest]:
         config = replace(self._base(), options=self._options_for(True), time_limit_s=SHORT_LOAD_S)
+        config = replace(config, pattern=_only_quorum(config.pattern))  # the user's pattern may not fit into that time
         plan = self._plan(config)
         if not isinstance(plan.workload, SpecWorkload):
             return

@@ -25,6 +25,7 @@ from capsize.history.health_figures import HealthFigures
 from capsize.history.json_object import JsonObject
 from capsize.history.suite_record import Result
 from capsize.history.verdict import Anomaly, Axis, Verdict
+from capsize.nemesis.scenario import built_in_scenario
 from capsize.run.output.progress_listener import ProgressListener, RunProgress
 from capsize.run.plan.planner import ClusterFactory, create_cluster
 from capsize.run.runner import Finished, run
@@ -51,7 +52,7 @@ class Played:
     known_bug: str | None = None
     ignored: Ignored | None = None
     is_stall: bool = False
-    """Whether it has only such anomalies as a busy machine can cause."""
+    """Whether a busy machine can cause all of its anomalies that are not ignored."""
     is_before_faults: bool = False
     """Whether its wrong answers came before its first fault."""
     lines: tuple[str, ...] = ()
@@ -98,7 +99,7 @@ class PlayTest:
                 test.config, self.root, test.setup, argv=self.argv, listener=listener, open_backend=self.open_backend
             )
         except Refused as reason:
-            if test.scenario is None or not test.setup.is_chosen:
+            if not test.setup.is_chosen or not any(map(built_in_scenario, test.config.faults)):
                 raise
             return Played(Result.SKIPPED, str(reason), seconds=time.monotonic() - began_s)
         played = _result_of(test, finished, self.ignore)
@@ -111,10 +112,12 @@ def _result_of(test: PlannedTest, finished: Finished, ignore: Sequence[str]) -> 
     if verdict.valid is False:
         excused = EXCUSED_BY_IGNORE if scenarios and test.setup.is_chosen else ()
         played = failure_of(verdict, Ignored.of(verdict, ignore, excused=excused))
-        return replace(played, scenario=scenario, is_before_faults=_is_before_faults(verdict, finished.folder))
+        if played.result == Result.FAILED or not finished.interrupted:
+            return replace(played, scenario=scenario, is_before_faults=_is_before_faults(verdict, finished.folder))
     if finished.interrupted:
         return Played(Result.LEFT, f"it was interrupted by {finished.interrupted}")
-    if scenarios and all(each.outcome == Outcome.MISSED for each in scenarios) and _doubts_only_load(verdict):
+    is_missed = bool(scenarios) and all(each.outcome == Outcome.MISSED for each in scenarios)
+    if is_missed and (verdict.valid is True or _doubts_only_load(verdict)):
         result = Result.SKIPPED if all(each.unplayed == Unplayed.IMPOSSIBLE for each in scenarios) else Result.MISSED
         return Played(result, scenarios[0].reason, 0 if test.setup.is_chosen else verdict.exit_code, scenario=scenario)
     if verdict.valid == "unknown":
@@ -130,7 +133,7 @@ def _result_of(test: PlannedTest, finished: Finished, ignore: Sequence[str]) -> 
 
 def failure_of(verdict: Verdict, ignored: Ignored) -> Played:
     """Return the result of an invalid verdict. It is named after the first anomaly that is not ignored."""
-    root_cause = find_root_cause(verdict)
+    root_cause, left = find_root_cause(verdict), [each for each in verdict.anomalies if each.name in ignored.left]
     lead = next((each for each in root_cause.order if each.name in ignored.left), next(iter(root_cause.order), None))
     return Played(
         Result.FAILED if ignored.exit_code == 1 else Result.IGNORED,
@@ -139,7 +142,7 @@ def failure_of(verdict: Verdict, ignored: Ignored) -> Played:
         anomaly=DID_NOT_RECOVER if lead is None else finding_name(lead),
         known_bug=None if lead is None or lead.known_bug is None else lead.known_bug.name,
         ignored=ignored,
-        is_stall=all(anomaly.name in STALLS or IN_TIME in anomaly.details for anomaly in verdict.anomalies),
+        is_stall=bool(ignored.left) and all(each.name in STALLS or IN_TIME in each.details for each in left),
     )
 
 

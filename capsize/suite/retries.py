@@ -53,7 +53,7 @@ class Retries:
                 return Try(job.task, test, job.number + 1, is_alone=True, earlier=played)
             self._confirmed.add(str(kind))
             self.has_proved_stall = True
-        if played.result in (Result.FAILED, Result.IGNORED):
+        if played.result == Result.FAILED:
             return played
         if earlier is not None and earlier.result == Result.FAILED:
             return replace(job, number=job.number + 1) if may_repeat else self.unconfirmed(earlier)

@@ -3,16 +3,20 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from fnmatch import fnmatchcase
+from itertools import islice
 from pathlib import Path
+from typing import TypeVar
 
 from capsize.config import RunConfig
 from capsize.errors import UsageError, no_such
 from capsize.history import store
-from capsize.history.suite_record import Result, ResultRow, SuiteRecord
-from capsize.suite.listing import PlannedTest
+from capsize.history.suite_record import Result, SuiteRecord
+from capsize.suite.listing import Listing, PlannedTest
+
+T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -20,28 +24,64 @@ class Selection:
     """The default selects all tests."""
 
     patterns: tuple[str, ...] = ()
-    last_failed: bool = False
     shard: str | None = None
+    failed: Mapping[str, int | None] = field(default_factory=dict[str, int | None])
+    """For --last-failed: the names of the tests, each with the seed that it gets instead of its usual one."""
 
     def words(self) -> list[str]:
-        """Return the words of a command that selects the same tests."""
+        """Return the words of a command for the patterns and the shard."""
         words = [word for pattern in self.patterns for word in ("-k", pattern)]
-        words += ["--last-failed"] if self.last_failed else []
         return words if self.shard is None else [*words, "--shard", self.shard]
 
-    def select(self, tests: Sequence[PlannedTest], config: RunConfig, root: Path) -> list[PlannedTest]:
+    def select(self, listing: Listing) -> list[PlannedTest]:
         """Return the selected tests in their order. Raises UsageError for a pattern that selects nothing."""
-        selected = list(tests)
+        tests = {test.name: test for test in listing.tests()}
+        for test in filter(None, map(listing.extra_test, (*self.patterns, *self.failed))):
+            tests.setdefault(test.name, test)
+        selected = list(tests.values())
         if self.patterns:
-            names = {name for pattern in self.patterns for name in _matching(pattern, [test.name for test in tests])}
+            names = {name for pattern in self.patterns for name in _matching(pattern, list(tests))}
             selected = [test for test in selected if test.name in names]
-        if self.shard is not None:
-            selected = _shard(selected, self.shard)
-        if self.last_failed and (failed := _last_failed(config, root)):
-            selected = [_as_before(test, failed[test.name], config) for test in selected if test.name in failed]
+        # By the names alone, so that machines which skip different tests still agree.
+        stems = list(dict.fromkeys(test.name.partition("#")[0] for test in selected))
+        if not (own := set(self.share_of(stems))):
+            raise UsageError(
+                f"--shard: {self.shard} has no test, because the run has only {len(stems)}; use fewer shards"
+            )
+        selected = [test for test in selected if test.name.partition("#")[0] in own]
+        if self.failed:
+            selected = [_with_seed(test, self.failed[test.name]) for test in selected if test.name in self.failed]
             if not selected:
-                raise UsageError(f"--last-failed: this run has none of {', '.join(failed)}; give the same --faults")
+                raise UsageError(
+                    f"--last-failed: this run has none of {', '.join(self.failed)}; give the same --faults"
+                )
         return selected
+
+    def share_of(self, items: Iterable[T]) -> Iterator[T]:
+        """Deal the items out, and return those of the shard. Raises UsageError if it is invalid."""
+        if self.shard is None:
+            return iter(items)
+        match = re.fullmatch(r"\s*(\d{1,6})\s*/\s*(\d{1,6})\s*", self.shard)
+        if match is None or not 1 <= int(match[1]) <= int(match[2]):
+            raise UsageError(
+                f"--shard: {self.shard!r} is not a share of the tests; use e.g. 2/4 for the second of four"
+            )
+        return islice(items, int(match[1]) - 1, None, int(match[2]))
+
+
+def after_last_run(config: RunConfig, selection: Selection, root: Path) -> tuple[RunConfig, Selection]:
+    """Return the config and the selection for --last-failed. Raises UsageError if the store has no run of the system.
+
+    Unless the user names a seed, the run gets the earlier one, which also chose the scenarios of its aged clusters.
+    """
+    for path in sorted((root / store.SUITES).glob("*.json"), reverse=True):
+        record = SuiteRecord.from_json(store.read_json(path))
+        if record.system == config.system and any(row.tries for row in record.tests):
+            seeds = {row.name: row.seed for row in record.tests if row.result in (Result.FAILED, Result.UNKNOWN)}
+            if not seeds or "seed" in config.given:
+                return config, replace(selection, failed=dict.fromkeys(seeds))
+            return replace(config, seed=record.seed), replace(selection, failed=seeds)
+    raise UsageError(f"--last-failed: {root} has no run of {config.system}; make one without this option")
 
 
 def _matching(pattern: str, names: Sequence[str]) -> list[str]:
@@ -58,28 +98,5 @@ def _matching(pattern: str, names: Sequence[str]) -> list[str]:
     raise no_such("test", pattern, names, flag="-k")
 
 
-def _shard(tests: Sequence[PlannedTest], shard: str) -> list[PlannedTest]:
-    """Deal the tests out by their names alone, so that machines which skip different tests still agree."""
-    match = re.fullmatch(r"\s*(\d{1,6})\s*/\s*(\d{1,6})\s*", shard)
-    if match is None or not 1 <= int(match[1]) <= int(match[2]):
-        raise UsageError(f"--shard: {shard!r} is not a share of the tests; use e.g. 2/4 for the second of four")
-    names = list(dict.fromkeys(test.name.partition("#")[0] for test in tests))
-    if not (own := names[int(match[1]) - 1 :: int(match[2])]):
-        raise UsageError(f"--shard: {shard} has no test, because the run has only {len(names)}; use fewer shards")
-    return [test for test in tests if test.name.partition("#")[0] in own]
-
-
-def _last_failed(config: RunConfig, root: Path) -> dict[str, ResultRow]:
-    """Return the tests that failed or were unknown in the newest run of this system."""
-    for path in sorted((root / store.SUITES).glob("*.json"), reverse=True):
-        record = SuiteRecord.from_json(store.read_json(path))
-        if record.system == config.system and any(row.tries for row in record.tests):
-            return {row.name: row for row in record.tests if row.result in (Result.FAILED, Result.UNKNOWN)}
-    raise UsageError(f"--last-failed: {root} has no run of {config.system}; make one without this option")
-
-
-def _as_before(test: PlannedTest, row: ResultRow, config: RunConfig) -> PlannedTest:
-    """Return the test with the seed with which it failed, unless the user names a seed."""
-    if row.seed is None or "seed" in config.given:
-        return test
-    return replace(test, config=replace(test.config, seed=row.seed))
+def _with_seed(test: PlannedTest, seed: int | None) -> PlannedTest:
+    return test if seed is None else replace(test, config=replace(test.config, seed=seed))

@@ -6,14 +6,14 @@ import logging
 import shlex
 import time
 from collections import Counter, deque
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from concurrent.futures import Future
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 
 from capsize.cluster.backends.run_manifest import ProcessIdentity
 from capsize.cluster.loading.find import load
-from capsize.config import RunConfig, is_given
+from capsize.config import DEFAULT, RunConfig, is_given
 from capsize.errors import CapsizeError, in_words
 from capsize.history.suite_record import Result, SuiteRecord
 from capsize.nemesis.scenario import built_in_scenario
@@ -60,7 +60,9 @@ class Suite:
         number: int | None = None,
     ) -> None:
         self.config, self.task, self.selection, self.for_s = listing.config, task, selection, for_s
-        tests, started = selection.select(listing.tests(), self.config, task.root), datetime.now(UTC)
+        tests, started = selection.select(listing), datetime.now(UTC)
+        if selection.failed:  # in a command, --last-failed would mean another run
+            self.selection = Selection(tuple(test.name for test in tests))
         self.number = number
         """Its number among the runs of its campaign."""
         self.is_single = len(tests) == 1 and for_s is None
@@ -69,7 +71,7 @@ class Suite:
             system=self.config.system,
             workload=self.config.workload,
             seed=self.config.seed,
-            repeat=self.command(self.config, selection.words()),
+            repeat=self.command(self.config, self.selection.words()),
             started_at=started.isoformat(timespec="seconds"),
             owner=str(ProcessIdentity.this()),
             campaign=campaign,
@@ -83,9 +85,10 @@ class Suite:
         self.ended_by: str | None = None
         """Why tests were left, unless the user's own limit is the reason."""
         self._is_limited = self.config.has_default_faults and is_given(self.config, "time_limit_s")
+        self._has_one_playable = sum(test.obstacle is None for test in tests) == 1
         self._waiting = deque(self._job(test) for test in self._in_order(tests))
         self._alone: deque[Try] = deque()
-        self._extra: Iterator[PlannedTest] = iter(()) if for_s is None else listing.extra_tests()
+        self._extra = (test for test in selection.share_of(listing.extra_tests()) if test.name not in self.entries)
         self._retries = Retries(listing)
         self._traits: dict[frozenset[tuple[str, str]], Traits] = {}
         self._running = self._errors = 0
@@ -112,8 +115,9 @@ class Suite:
         return [*playable[:1], *sorted(playable[1:], key=lambda test: -test.estimate_s)]
 
     def _job(self, test: PlannedTest) -> Try:
-        is_library = test.name == LIBRARY and test.setup.is_chosen
-        return Try(PlayLibrary(self.task.root, self.task.ignore) if is_library else self.task, test)
+        if test.name == LIBRARY and test.setup.is_chosen:
+            return Try(PlayLibrary(self.task.root, self.task.ignore, keeps_pass=self._has_one_playable), test)
+        return Try(self.task, test)
 
     @property
     def seconds(self) -> float:
@@ -180,8 +184,9 @@ class Suite:
         setup = replace(test.setup, suite=self.record.name, campaign=self.record.campaign)
         if not self.is_single:
             setup = replace(setup, name=test.name, reports_pass=False)
-        if test.setup.is_chosen and test.scenario is None:
-            setup = replace(setup, repeat=self.command(self.config, ["-k", test.name.partition("#")[0]]))
+        # A scenario that --faults names gets the options of the first default run, not those of a later one.
+        if test.setup.is_chosen and (test.scenario is None or self.config.faults != (DEFAULT,)):
+            setup = replace(setup, repeat=self.command(self.config, ["-k", test.name]))
         if self._retries.has_proved_stall and test.scenario is not None:
             limit_s = AFTER_STALL_S + AFTER_STALL_ELECTIONS * load(self.config.system).election_s
             setup = replace(setup, limit_s=limit_s)
@@ -200,6 +205,8 @@ class Suite:
                 assert played.finished is not None
                 self._traits[_key(job.given.config)] = played.finished.traits
         self.entries[job.given.name] = replace(entry, tries=entry.tries + 1, seconds=entry.seconds + played.seconds)
+        if played.result == Result.LEFT:  # the signal may have reached only its worker
+            self.end(str(played.reason))
         following = self._retries.after(job, played, has_time=self._has_time)
         if isinstance(following, Played):
             self._settle(job.given, self._without_foreign_workload(job.given, following))
@@ -241,6 +248,8 @@ class Suite:
     def _settle(self, test: PlannedTest, played: Played) -> None:
         self.entries[test.name] = replace(self.entries[test.name], test=test, played=played)
         self.order.append(test.name)
+        if played.result == Result.FAILED:  # it began beside the test that could not start
+            self.error = None
         if self.ended_by is None and (reason := self._why_to_end()) is not None:
             self.end(reason)
 

@@ -112,8 +112,14 @@ def test_crash_points_are_spread_over_several_tests() -> None:
     assert shares == [(0, 2), (1, 2)]
 
 
+def test_the_one_test_that_a_time_limit_never_cuts_off_makes_all_last_checks() -> None:
+    assert listed("--time-limit 10")["random"].setup.last_checks == set(LastCheck)
+
+
 def test_a_class_gets_one_test_of_its_state_and_one_of_its_deadlines() -> None:
-    tests = listed(f"--system {Path(__file__).parents[2]}/bench/planted/leased/capsize-tests/system.toml")
+    system = Path(__file__).parents[2] / "bench/planted/leased/capsize-tests/system.toml"
+    tests = listed(f"--system {system} --quiet-start 5")
+    assert plan_run(tests["deadlines"].config).fault_names == ("skip-time",)
     owners = {check: [name for name, test in tests.items() if check in test.setup.last_checks] for check in LastCheck}
     assert (owners[LastCheck.STATE], owners[LastCheck.DEADLINES]) == (["state"], ["deadlines"])
 

@@ -9,8 +9,9 @@ import pytest
 from scripted_tests import ScriptedTests
 
 from capsize.cli import invoke
-from capsize.errors import NotReady, StoreError
+from capsize.errors import NotReady, Refused, StoreError
 from capsize.nemesis.scenario import SCENARIOS
+from capsize.run.interrupts import EndedEarly
 
 THREE = "--faults restart,lost-tail,second-term"
 
@@ -115,6 +116,27 @@ def test_ctrl_c_keeps_the_finished_tests_and_is_not_valid(capsize, monkeypatch, 
     assert [test["result"] for test in json.loads(record.read_text())["tests"]] == ["passed", "passed", "left"]
 
 
+@pytest.mark.parametrize("name", ["lost-tail", "second-term"])
+def test_a_signal_that_ends_only_a_worker_or_the_last_test_leaves_no_valid_run(capsize, monkeypatch, name):
+    ScriptedTests(monkeypatch, {name: [EndedEarly("interrupted by SIGTERM")]})
+    code, lines = capsize(f"run {THREE} --junit junit.xml")
+    assert (code, junit()["run"]) == (2, "error")
+    assert "had no turn: interrupted by SIGTERM" in lines[1]
+
+
+def test_a_missed_scenario_does_not_pass_because_its_history_is_valid(capsize, monkeypatch):
+    ScriptedTests(monkeypatch, usual="missed")
+    monkeypatch.setattr("capsize.suite.playing._doubts_only_load", lambda verdict: False)
+    code, lines = capsize("run -k restart --json")
+    assert (code, results(lines)) == (2, {"restart": "missed"})
+
+
+def test_an_aged_cluster_whose_scenario_the_running_servers_rule_out_is_skipped(capsize, monkeypatch):
+    ScriptedTests(monkeypatch, {"aged": [Refused("needs status")]})
+    code, lines = capsize("run -k restart -k aged --json")
+    assert (code, results(lines)) == (0, {"restart": "passed", "aged": "skipped"})
+
+
 def test_the_junit_file_is_red_while_the_run_goes_on_and_if_it_cannot_start(capsize, monkeypatch):
     tests, seen = ScriptedTests(monkeypatch), []
     assert capsize("run --faults restart --junit junit.xml")[0] == 0
@@ -150,6 +172,50 @@ def test_last_failed_plays_only_those_tests_with_their_seeds(capsize, monkeypatc
     assert results(capsize("run --last-failed --json")[1]) == {"new-leader": "failed", "lost-tail": "failed"}
     first, second = (each["config"] for each in tests.tries["lost-tail"])
     assert first.seed == second.seed
+
+
+def test_last_failed_and_its_repeat_command_play_the_same_aged_cluster(capsize, monkeypatch):
+    tests = ScriptedTests(monkeypatch, {"aged": ["lost-write"]})
+    capsize("run -k aged -k restart")
+    repeat = json.loads(capsize("run --last-failed --json")[1][0])["repeat"]
+    assert "--last-failed" not in repeat
+    capsize(repeat.removeprefix("capsize "))
+    played = [each["config"] for name, tries in tests.tries.items() if name != "restart" for each in tries]
+    assert [(each.faults, each.seed) for each in played] == [(played[0].faults, played[0].seed)] * 3
+
+
+def test_the_further_tests_of_a_longer_run_can_be_played_again(capsize, monkeypatch):
+    tests = ScriptedTests(monkeypatch, usual="lost-write")
+    tests.script["restart"] = ["passed"]
+    monkeypatch.setattr("capsize.suite.listing.AGED_EVERY", 2)
+    monkeypatch.setattr("capsize.suite.suite.Suite.seconds", property(lambda suite: float(len(suite.order))))
+    _, generated, aged = json.loads(capsize("run -k restart --for 3s --json")[1][0])["tests"]
+    assert results(capsize("run --last-failed --json")[1]) == {generated["name"]: "failed", "aged#2": "failed"}
+    (again,) = json.loads(capsize(f"{aged['repeat'].removeprefix('capsize ')} --json")[1][0])["tests"]
+    assert (again["name"], again["seed"]) == ("aged#2", aged["seed"])
+
+
+def test_a_further_test_is_in_one_shard_and_replaces_no_result(capsize, monkeypatch):
+    ScriptedTests(monkeypatch)
+    monkeypatch.setattr("capsize.suite.suite.Suite.seconds", property(lambda suite: float(len(suite.order))))
+    words = "run -k restart -k lost-tail --seed 1 --for 3s --json"
+    first, second = (results(capsize(f"{words} --shard {shard}")[1]) for shard in ("1/2", "2/2"))
+    assert not first.keys() & second.keys()
+    generated = list(first)[1]
+    tests = ScriptedTests(monkeypatch, {generated: ["lost-write", "passed"]})
+    assert (capsize(f"run -k {generated} --seed 1 --for 3s")[0], len(tests.tries[generated])) == (1, 1)
+
+
+def test_a_scenario_of_a_later_default_run_is_repeated_with_its_options(capsize, monkeypatch):
+    tests = ScriptedTests(monkeypatch)
+    rows = json.loads(capsize("run --faults default-3 --seed 2 --json")[1][0])["tests"]
+    first = {name: tries[0]["config"] for name, tries in tests.tries.items()}
+    row = next(
+        row for row in rows if row["name"] in SCENARIOS and SCENARIOS[row["name"]].snapshots is None and row["tries"]
+    )
+    tests.tries.clear()
+    capsize(row["repeat"].removeprefix("capsize "))
+    assert [tries[0]["config"].options for tries in tests.tries.values()] == [first[row["name"]].options]
 
 
 @pytest.mark.slow
