@@ -10,6 +10,7 @@ from capsize.config import RunConfig, SchedulePattern, replay_limit_s, words_of
 from capsize.errors import CapsizeError
 from capsize.history.store import SCHEDULE
 from capsize.history.suite_record import Result, SuiteRecord
+from capsize.masking import masked
 from capsize.report.stored_run import StoredRun
 from capsize.suite.listing import without_time_limit
 from capsize.suite.suite import Suite
@@ -44,7 +45,7 @@ def longer_command(config: RunConfig, command: str, ignore: tuple[str, ...]) -> 
     if "workload" in config.given:
         words += ["--workload", config.workload]
     words += words_of(config, without=[each.name for each in fields(config) if each.name not in KEPT])
-    return shlex.join([*words, *(word for name in ignore for word in ("--ignore", name))])
+    return shlex.join([*map(masked, words), *(word for name in ignore for word in ("--ignore", name))])
 
 
 def retest_of_earlier_failure(config: RunConfig, folder: Path) -> str | None:

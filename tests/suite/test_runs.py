@@ -9,6 +9,7 @@ import pytest
 from scripted_tests import ScriptedTests
 
 from capsize.cli import invoke
+from capsize.cluster.loading.find import load
 from capsize.errors import NotReady, Refused, StoreError
 from capsize.nemesis.scenario import SCENARIOS
 from capsize.run.interrupts import EndedEarly
@@ -256,3 +257,16 @@ def test_a_stored_campaign_names_its_seed_and_a_valid_one_points_to_a_hunt(capsi
     assert (code, lines[-1]) == (0, "  next    capsize hunt --system raft --opt fsync=off --backend local --disk plain")
     (file,) = (tmp_path / "store/campaigns").glob("*.json")
     assert json.loads(file.read_text())["argv"][-2] == "--seed"
+
+
+@pytest.mark.parametrize("secret", ["hunter2", "it's-Z9<long>"])
+@pytest.mark.parametrize("ending", ["passed", "lost-write"])
+def test_a_secret_option_is_in_no_record_page_or_file_for_ci(capsize, monkeypatch, tmp_path, secret, ending):
+    ScriptedTests(monkeypatch, {"restart": [ending]})
+    monkeypatch.setattr(load("raft"), "options", {**load("raft").options, "password": "for the clients"})
+    code, lines = capsize(f"run {THREE} --opt {shlex.quote(f'password={secret}')} --junit junit.xml --summary ci.md")
+    files = [*tmp_path.glob("store/suites/*"), tmp_path / "junit.xml", tmp_path / "ci.md"]
+    assert (code, len(files)) == (int(ending != "passed"), 4)
+    for text in ["".join(lines), *(file.read_text() for file in files)]:
+        assert "hunter2" not in text
+        assert "Z9" not in text
