@@ -277,11 +277,6 @@ def anomaly_line(anomaly: Anomaly, sentence: str = "") -> str:
     return f"{anomaly.name}{key}{'' if when in first else when}: {first}"
 
 
-def not_tested(verdict: Verdict) -> str:
-    """Return what a valid run did not test, with the command that does; "" for other runs."""
-    return JsonObject.of(verdict.figures.get("untested")).text("note") if verdict.valid is True else ""
-
-
 def untested_lines(verdict: Verdict) -> list[str]:
     """Return the note on what a valid run did not test, with the commands that test it."""
     untested = JsonObject.of(verdict.figures.get("untested"))

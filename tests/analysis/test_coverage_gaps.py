@@ -28,7 +28,7 @@ from capsize.nemesis.trigger import BecomesLeader
 from capsize.report import text
 from capsize.report.github_summary import markdown
 from capsize.report.html.page import render
-from capsize.report.text import not_tested
+from capsize.report.text import untested_lines
 from capsize.run.plan.planner import (
     CreatedCluster,
     RunPlan,
@@ -60,7 +60,7 @@ def test_a_valid_run_says_everywhere_what_it_did_not_test(tmp_path: Path) -> Non
     expect_verdict(finished.verdict.valid, True, finished.verdict.axes)
     command = f"capsize run --system {SYSTEM} --workload register --faults partition,power-loss,pause-process"
     more = "--time-limit 18 --timeout 0.5 --mix turns"
-    note = not_tested(finished.verdict)
+    note = finished.verdict.figures["untested"]["note"]
     assert mentions(note.split(";")[0], "not tested", "cut links", "power loss", "most nodes", "paused processes")
     assert len(note.split(";")[0].split(",")) == 3
     assert "3 faults (the adapter lacks the hooks members, add_member and remove_member)" in note
@@ -83,7 +83,7 @@ def test_only_valid_runs_have_the_note(tmp_path: Path) -> None:
     verdict = execute(tmp_path, world, able=("processes",)).verdict
     assert verdict.valid is not True
     assert verdict.figures["untested"]["faults"] == ["kill", "pause-process"]
-    assert not_tested(verdict) == ""
+    assert untested_lines(verdict) == []
 
 
 @pytest.mark.slow
