@@ -10,12 +10,12 @@ import pytest
 from specimens import RELEASES, unpack
 
 from capsize import api
-from capsize.campaign.finding.sources import read_finding
-from capsize.campaign.trial import read_trial
+from capsize.finding.sources import read_finding
 from capsize.history import store
 from capsize.nemesis.schedule import parse
 from capsize.report.serve.confined import Confined
 from capsize.report.serve.hunts import hunt_page
+from capsize.suite.trial import read_trial
 from capsize.version import __version__
 
 pytestmark = pytest.mark.slow
