@@ -65,6 +65,7 @@ def affordable(samples: Sequence[Sample], cores: float, free_bytes: int, *, over
     share = (SATURATED_SHARE if is_saturated else OVERBOOKED_SHARE) if overbook else USABLE_SHARE
     per_core = OVERBOOKED_PER_CORE if overbook else 1
     by_cores = share * cores / max(cores_each, share / per_core)
+    by_cores = max(by_cores, 2) if overbook else by_cores  # one test with much load says little about the next
     return max(1, int(round(min(by_cores, USABLE_SHARE * free_bytes / bytes_each, MAX_CLUSTERS), 6)))
 
 

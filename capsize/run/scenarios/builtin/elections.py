@@ -12,6 +12,7 @@ from functools import partial
 
 from capsize.cluster.node import Node
 from capsize.errors import Refused
+from capsize.run.scenarios.objects import Objects
 from capsize.run.scenarios.session import Session
 
 APPEND_S = 0.1
@@ -19,6 +20,9 @@ APPEND_S = 0.1
 STANDING = ("candidate", "pre-candidate")
 ROUNDS = 4
 """How often a scenario tries to make two timeouts coincide."""
+SLOW_SHARE, SLOW_ELECTIONS = 0.3, 2.5
+"""The first delay of messages, and the wait for a candidate, in elections. If no node stands, the next round has less
+delay: a pre-vote fails if its answers come after the timeout."""
 HELD_S, HELD_SYNCS = 10.0, 100
 """Enough to keep a node from syncing anything during an election."""
 
@@ -165,6 +169,17 @@ def _successor(session: Session, old: Node, term: int | None, without: list[Node
 def higher_term(session: Session) -> None:
     """The only node that can win needs the vote of a node that is in a later term, without an entry of that term."""
     objects, election_s = session.objects(4).fill(), session.election_s()
+    reasons: list[str] = []
+    for number in range(ROUNDS):
+        if (reason := _outvote(session, objects, election_s, SLOW_SHARE / 2 ** (number / 2))) is None:
+            return
+        reasons.append(reason)
+        session.caught_up()
+    session.require(False, reasons[-1])
+
+
+def _outvote(session: Session, objects: Objects, election_s: float, share: float) -> str | None:
+    """Play one round, with a delay of this share of an election. Return why it has not reached the state."""
     old = session.subject_leader()
     stale, old_term = _minority_with(session, old), _term(session, old)
     rest = session.others(stale)
@@ -176,41 +191,52 @@ def higher_term(session: Session) -> None:
         return next((each for each, status in statuses.items() if (status.term or 0) > old_term), None)
 
     with contextlib.ExitStack() as cuts:
-        with session.delay(rest, 400 * election_s / session.tries), session.cut(stale):
+        with session.delay(rest, 1000 * election_s * share), session.cut(stale):
             objects.submit(old)
-            high = session.until(find_candidate)
-            session.require(high, "no node stood for an election")
-            assert high is not None
+            if old_term is None:  # a status without a term may name no candidate either; then it is only played
+                high = session.until(find_candidate, election_s) or rest[0]
+            else:
+                high = session.until(find_candidate, SLOW_ELECTIONS * election_s)
+            if high is None:
+                return "no node stood for an election"
             away = session.others(high, stale)[: len(stale)]
             cuts.enter_context(session.cut(away))
             term = _term(session, high)
-            session.require(session.status(high).role != "leader", f"{high.name} won before it was cut off")
+            if session.status(high).role == "leader":
+                return f"{high.name} won before it was cut off"
             long, short = _last_index(session, old), _last_index(session, high)
-            session.require(not long or not short or long > short, f"the log of {old.name} was not the longer one")
+            if long and short and long <= short:
+                return f"the log of {old.name} was not the longer one"
         saw = {old.name: {"term": old_term, "last_index": long}, high.name: {"term": term, "last_index": short}}
         terms = f" ({term} against {old_term})" if term and old_term else ""
         session.reached(old, f"had the longer log, and needed {high.name}, which had the higher term{terms}", saw=saw)
         objects.query(_successor(session, old, term, away))
     objects.examine()
+    return None
 
 
 def split_vote(session: Session) -> None:
     """The leader dies while messages are slow, so that two nodes stand in one term and neither wins."""
     objects, election_s = session.objects(3).fill(), session.election_s()
+    share = SLOW_SHARE * session.rng.uniform(1, 1.5)
     for _ in range(ROUNDS):
         old = session.subject_leader()
         away, old_term = _minority_with(session, old), _term(session, old)
         rest = session.others(away)  # a bare majority, so each candidate needs the vote of the other
         with contextlib.ExitStack() as down:
-            with session.delay(rest, 1000 * election_s * session.rng.uniform(0.4, 0.6)):
+            with session.delay(rest, 1000 * election_s * share):
                 down.enter_context(session.nemesis("kill", on=away))
-                outcome = session.until(partial(_outcome, session, rest, old_term))
+                outcome = session.until(partial(_outcome, session, rest, old_term), SLOW_ELECTIONS * election_s)
             rivals, term = outcome or ([], None)
             if rivals:
                 event = f"stood against {rivals[1].name}{f' in term {term}' if term else ''}, so the vote was split"
                 session.reached(rivals[0], event, saw={each.name: {"term": term} for each in rivals})
+            elif old_term is None:  # its status may name no candidate, so further rounds would show no more
+                session.reached(rest[0], "lost its leader while messages were slow")
+            if rivals or old_term is None:
                 objects.examine(session.leader(without=away))
                 return
+        share *= 1.25 if outcome else 0.5
     session.require(False, f"no vote was split in {ROUNDS} elections")
 
 
