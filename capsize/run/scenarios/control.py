@@ -228,8 +228,16 @@ class ClusterControl:
         return result
 
     def await_start(self, node: Node) -> None:
-        """Wait until a node has a role, for as long as a start may take."""
-        self.until(lambda: not self._is_starting(node), self.run.probes.limits.start_timeout_s, "the start of a node")
+        """Wait until a node has a role, for as long as a start may take.
+
+        Some servers answer nothing before they know a leader. So during a partition, wait only as long as the first
+        start took, and one election more.
+        """
+        limits = self.run.probes.limits
+        within_s = limits.start_timeout_s
+        if any("network" in fault.step.needs for fault in self.nemesis.active):
+            within_s = min(within_s, limits.first_start_s + (self.run.plan.system.election_s or 1.0))
+        self.until(lambda: not self._is_starting(node), within_s, "the start of a node")
 
     def _is_starting(self, node: Node) -> bool:
         """Return whether a node runs undisturbed, but has no role yet. In term 0 it is still starting."""

@@ -273,9 +273,9 @@ def rival_candidates(session: Session) -> None:
                 apart.enter_context(session.delay(voter, 100 * election_s))  # both ask before either has won
                 session.sleep(2 * election_s)
             contest = session.until(partial(_contest, session, sides, old_term), 2 * election_s)
-            if not contest:
+            if not contest and old_term is not None:  # a status without a term may name no candidate either
                 continue
-            leaders, term = contest
+            leaders, term = contest or ([], None)
             event = f"was asked by two candidates{f' of term {term}' if term else ''}"
             session.reached(voter, event, saw={voter.name: {"term": term}})
             writes = [session.beside(partial(objects.add, each)) for each in leaders]
