@@ -54,6 +54,8 @@ class PlannedTest:
     obstacle: str | None = None
     is_extra: bool = False
     """Whether it was generated for the time of --for. It may then be missed without a further try."""
+    usual_workload: str | None = None
+    """That of its run, if it has another one that no test has tried yet. Adapters need not say which ones work."""
 
 
 class Listing:

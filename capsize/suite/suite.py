@@ -91,6 +91,8 @@ class Suite:
         self._extra = (test for test in selection.share_of(listing.extra_tests()) if test.name not in self.entries)
         self._retries = Retries(listing)
         self._traits: dict[frozenset[tuple[str, str]], Traits] = {}
+        self._working = {self.config.workload}
+        """The workloads that are known to work with the system."""
         self._running = self._errors = 0
         self._began_s: float | None = None
 
@@ -191,7 +193,8 @@ class Suite:
             limit_s = AFTER_STALL_S + AFTER_STALL_ELECTIONS * load(self.config.system).election_s
             setup = replace(setup, limit_s=limit_s)
         traits = Traits() if job.is_alone else self._traits.get(_key(test.config), Traits())
-        return replace(test, setup=replace(setup, traits=traits))
+        usual = None if test.config.workload in self._working else self.config.workload
+        return replace(test, setup=replace(setup, traits=traits), usual_workload=usual)
 
     def finish(self, job: Try, future: Future[Played]) -> Played:
         """Take the result of a try, and return it."""
@@ -204,12 +207,13 @@ class Suite:
             if played.result in (Result.PASSED, Result.PLAYED):
                 assert played.finished is not None
                 self._traits[_key(job.given.config)] = played.finished.traits
+                self._working.add(job.given.config.workload)
         self.entries[job.given.name] = replace(entry, tries=entry.tries + 1, seconds=entry.seconds + played.seconds)
         if played.result == Result.LEFT:  # the signal may have reached only its worker
             self.end(str(played.reason))
         following = self._retries.after(job, played, has_time=self._has_time)
         if isinstance(following, Played):
-            self._settle(job.given, self._without_foreign_workload(job.given, following))
+            self._settle(job.given, following)
         elif self.ended_by is not None or self.error is not None:
             self._settle(job.given, self._retries.unconfirmed(following.earlier or played))
         else:
@@ -236,14 +240,6 @@ class Suite:
             return Played(Result.UNKNOWN, f"it could not run: {error}", 2)
         self._errors = 0
         return played
-
-    def _without_foreign_workload(self, test: PlannedTest, played: Played) -> Played:
-        """Skip a test if capsize has changed its workload, and no write of that one works: adapters need not say so."""
-        if test.config.workload == self.config.workload or played.finished is None or played.result != Result.UNKNOWN:
-            return played
-        if played.finished.verdict.figures.get("health", {}).get("outcomes", {}).get("write", {}).get("ok"):
-            return played
-        return Played(Result.SKIPPED, f"needs the workload {test.config.workload}, of which no write succeeded")
 
     def _settle(self, test: PlannedTest, played: Played) -> None:
         self.entries[test.name] = replace(self.entries[test.name], test=test, played=played)

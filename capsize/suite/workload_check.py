@@ -1,4 +1,4 @@
-"""Finds the workloads that cannot work with a user's system, before a hunt or a campaign spends runs on them.
+"""Finds the workloads that cannot work with a user's system, before tests are spent on them.
 
 Adapters need not list what they lack. So one cluster without faults gets a few requests of each workload.
 """
