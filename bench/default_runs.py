@@ -42,7 +42,6 @@ def run_command(config: RunConfig, name: str, store: Path, python: str = sys.exe
     flags = {
         "system": config.system,
         "backend": config.backend,
-        "nodes": config.nodes,
         "faults": config.faults[0],
         "workload": config.workload,
         "concurrency": config.concurrency,
@@ -54,6 +53,7 @@ def run_command(config: RunConfig, name: str, store: Path, python: str = sys.exe
     argv = [python, "-P", "-m", "capsize", "run", "--json", "--quiet"]
     argv += [f"--{flag}={value}" for flag, value in flags.items()]
     argv += [f"--opt={key}={value}" for key, value in config.options.items()]
+    argv += [f"--nodes={config.nodes}"] if config.nodes != RunConfig(seed=0).nodes else []
     argv += ["--stop-at-anomaly"] if config.stop_at_anomaly else []
     done = subprocess.run(argv, capture_output=True, text=True, timeout=RUN_TIMEOUT_S, check=False)
     answer: dict[str, Any] = json.loads(done.stdout or "{}")

@@ -55,7 +55,7 @@ def default_runs(server: str, bug: str, seeds: Sequence[int] = SEEDS) -> list[Ru
     config = RunConfig(seed=0, system=str(PLANTED / server / "system.toml"), backend="local", options={"bug": bug})
     if server in WITH_CLASS:
         system = str(PLANTED / server / "capsize-tests" / "system.toml")
-        config = replace(config, system=system, nodes=3, workload=load(system).workloads[0])
+        config = replace(config, system=system, workload=load(system).workloads[0])
     return [replace(config, seed=seed) for seed in seeds]
 
 

@@ -15,6 +15,8 @@ from capsize.history.cluster.timeline import Line, Timeline
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import Invocation, Value, freeze, thaw
 
+WITHOUT_STEPS = "without_steps"
+"""A fact of the first stage: another test of the run takes the steps. This one may have left no state to compare."""
 SETTINGS, STEP, ANSWERS = "state-check", "state-step", "state-answers"
 """The `f` of the lines."""
 

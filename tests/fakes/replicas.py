@@ -246,7 +246,7 @@ def _at_once(name, call):
 @patch("capsize.run.survival.commands.FURTHER_COMMANDS", 12)
 @patch("capsize.run.survival.asking.in_background", _at_once)
 @patch("capsize.run.clients.worker.BoundedClient", lambda client, timeout_s: client)
-def run(spec, server, folder, *, requests=30, seed=1, lines=(), **config):
+def run(spec, server, folder, *, requests=30, seed=1, lines=(), takes_steps=True, **config):
     """Send a load to `server`, and check that its state survives. The event `loaded` comes in between."""
     workload = workload_of(spec)(seed, 1)
     replicas, world = Replicas(server, workload), World(3)
@@ -267,7 +267,9 @@ def run(spec, server, folder, *, requests=30, seed=1, lines=(), **config):
         recorder.nemesis(*line)
     recorder.phase("survival", nodes=NODES)
     steps = VirtualSteps(replicas, cluster, config, recorder)
-    is_fit = SurvivalExperiment(plan, cluster, recorder, replicas, waiter=waiter, observer=observer, steps=steps).run()
+    is_fit = SurvivalExperiment(plan, cluster, recorder, replicas, waiter=waiter, observer=observer, steps=steps).run(
+        takes_steps=takes_steps
+    )
     recorder.phase("interrupted" if waiter.is_cancelled else "done")
     recorder.close()
     cluster.destroy()

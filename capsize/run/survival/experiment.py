@@ -9,7 +9,7 @@ from capsize.checker.survival.agreement import leaders_to_return
 from capsize.checker.survival.comparison import Result
 from capsize.checker.survival.control import MAX_WATCH_S, PERIODIC_S, TICK_S, Cause, Causes, repeat_s
 from capsize.checker.survival.observations import Mismatch
-from capsize.checker.survival.stages import RESTARTS, WITH_COMMANDS, Settings, Stage, SurvivalStep
+from capsize.checker.survival.stages import RESTARTS, WITH_COMMANDS, WITHOUT_STEPS, Settings, Stage, SurvivalStep
 from capsize.cluster.cluster import Cluster
 from capsize.errors import Declined
 from capsize.history.clock import Clock
@@ -84,7 +84,8 @@ class SurvivalExperiment:
         observer.start(self._describe(), without=exempt)
         observer.ask_about([*self._unused[:1], *self._keys, *self._keys_of_scenarios()])
         try:
-            facts = {"by_scenarios": [step.value for step in replaced]} if replaced else {}
+            facts: dict[str, Any] = {"by_scenarios": [step.value for step in replaced]} if replaced else {}
+            facts |= {} if takes_steps else {WITHOUT_STEPS: True}
             is_fit = self._compare(observer.begin(SurvivalStep.LOAD, queries=observer.kinds_of_queries(), **facts))
             for step in self._order(replaced) if takes_steps else ():
                 if not is_fit:

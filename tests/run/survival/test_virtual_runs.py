@@ -948,6 +948,13 @@ GUESSES = {
 }
 
 
+def test_a_test_that_takes_no_steps_may_end_without_state(tmp_path):
+    spec, server, _ = GUESSES["the queries show no state"]
+    verdict = run(spec, server, tmp_path, takes_steps=False).verdict()
+    assert verdict.valid is True
+    assert "stopped before" not in str(verdict.figures)
+
+
 @pytest.mark.parametrize("case", GUESSES)
 def test_what_is_not_proved_is_unknown_and_says_what_would_settle_it(case, tmp_path):
     spec, server, words = GUESSES[case]
