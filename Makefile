@@ -36,7 +36,7 @@ help:            ## show this list
 
 install: $(VENV)/.runtime    ## capsize alone, into .venv
 
-campaign: $(VENV)/.runtime   ## five real Raft nodes under every scenario, then kills, partitions and paused disks
+campaign: $(VENV)/.runtime   ## every test of a default run, on real nodes of capsize's own Raft
 	$(BIN)/capsize campaign --runs 1 $(ARGS)
 
 test: $(VENV)/.dev           ## the tests before each commit; ARGS=tests/checker runs a part

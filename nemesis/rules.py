@@ -50,6 +50,15 @@ def rules_of(test_name: str) -> tuple[Rule, ...]:
     return tuple(rule for rule in RULES if test_name in rule.tests)
 
 
+def rule_of(test_name: str, anomaly: str | None) -> Rule | None:
+    """Return the one rule to name beside a test. Of several, a stale read points to that on reads.
+
+    >>> [rule_of("old-leader:cut-off", anomaly).area for anomaly in ("stale-read", "lost-write")]
+    ['reads', 'replication']
+    """
+    return min(rules_of(test_name), key=lambda rule: (rule.area == "reads") != (anomaly == "stale-read"), default=None)
+
+
 RULES: tuple[Rule, ...] = (
     Rule(
         "one-vote",
@@ -415,7 +424,7 @@ RULES: tuple[Rule, ...] = (
         "reads",
         "A leader answers a read only if no other leader can have been elected before the read arrived.",
         "§8; thesis §6.4",
-        ("old-leader:paused", "leader/late/commands/few/plain/answers"),
+        ("old-leader:paused", "old-leader:cut-off", "leader/late/commands/few/plain/answers"),
         (
             Caught("read.leader_local", "old-leader:paused"),
             Caught("read.quorum_minus_one", "old-leader:paused"),

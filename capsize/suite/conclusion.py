@@ -10,7 +10,7 @@ from capsize.analysis.scenario_results import FIGURE, Outcome, ScenarioResult, U
 from capsize.config import RunConfig
 from capsize.history.suite_record import Result, ResultRow, SuiteRecord
 from capsize.history.verdict import Axis, Finding, Verdict, most_severe, most_severe_code
-from capsize.nemesis.rules import rules_of
+from capsize.nemesis.rules import rule_of
 from capsize.report.checked import checked
 from capsize.report.suite_text import notes_of
 from capsize.report.text import operations_of
@@ -88,6 +88,7 @@ def record_so_far(suite: Suite) -> SuiteRecord:
 def row_of(entry: Entry, suite: Suite) -> ResultRow:
     """Return the row of a test in the record."""
     test, played, finished = entry.test, entry.played, entry.played.finished
+    rule = rule_of(test.scenario or "", played.anomaly)
     return ResultRow(
         test.name,
         played.result,
@@ -98,7 +99,7 @@ def row_of(entry: Entry, suite: Suite) -> ResultRow:
         0 if finished is None else operations_of(finished.verdict),
         played.anomaly,
         played.known_bug,
-        next((rule.says for rule in rules_of(test.scenario or "")), None),
+        rule and rule.says,
         test.config.seed,
         (test.setup.repeat or suite.command(test.config)) if entry.tries else None,
     )

@@ -16,7 +16,7 @@ from capsize.history.json_object import JsonObject
 from capsize.history.operation import Invocation, Value, freeze, thaw
 
 WITHOUT_STEPS = "without_steps"
-"""A fact of the first stage: another test of the run takes the steps. This one may have left no state to compare."""
+"""A fact of the stage `load`: another test of the run takes the steps. This one may have left no state to compare."""
 SETTINGS, STEP, ANSWERS = "state-check", "state-step", "state-answers"
 """The `f` of the lines."""
 

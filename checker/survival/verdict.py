@@ -65,7 +65,7 @@ def check_survival(
         return Verdict(NAME, {Axis.COVERAGE: Finding("unknown", (f"the nodes' state was not compared: {reason}",))})
     skipped = {_subject(each): each.facts.text("skipped") for each in stages if "skipped" in each.facts}
     # The snapshot comes last, unless it makes further steps possible.
-    if WITHOUT_STEPS not in stages[0].facts and not any(map(_stands_for_snapshot, stages)):
+    if not any(WITHOUT_STEPS in each.facts or _stands_for_snapshot(each) for each in stages):
         skipped["the state after further steps"] = "the run stopped before them"
     return _Judgement(_comparison(history, rules, model), history, skipped).verdict()
 
@@ -151,7 +151,7 @@ class _Judgement:
     def _gap(self) -> str | None:
         if self._was_cut_short:
             return "the run ended while it checked that the state survives"
-        if WITHOUT_STEPS in self._seen.stages[0].facts:
+        if any(WITHOUT_STEPS in each.facts for each in self._seen.stages):
             return None
         if self._assessments and not any(self._comparison.queries_with_state(each.last) for each in self._assessments):
             return f"comparing the state proved nothing: {NO_STATE}; add a query that shows the state"

@@ -35,7 +35,7 @@ def test_the_samples_of_shrink_and_replay_have_the_words_of_the_product(page: st
     reproducer = RealReproducer(RunConfig(seed=1, nodes=3), Schedule((step,), 1))
     finding = Finding("stale-read", reproducer, ROOT, "", Tally(10, 10), 1.0, without={step.kind: Tally(0, 2)})
     assert rate_sentence(finding) in page
-    assert facts_of(finding)[0][1] in page
+    assert facts_of(finding)[0][1] in PAGE
     assert replay_as_text(Replay(finding, has_changed=True, clean=3), ROOT) in page
 
 

@@ -949,8 +949,7 @@ GUESSES = {
 
 
 def test_a_test_that_takes_no_steps_may_end_without_state(tmp_path):
-    spec, server, _ = GUESSES["the queries show no state"]
-    verdict = run(spec, server, tmp_path, takes_steps=False).verdict()
+    verdict = run(Open, variant(Forgets, show=lambda s: {"n": 0}), tmp_path, takes_steps=False).verdict()
     assert verdict.valid is True
     assert "stopped before" not in str(verdict.figures)
 
