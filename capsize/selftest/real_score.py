@@ -269,12 +269,6 @@ def read_record(path: Path | None) -> list[Attempt]:
     return attempts
 
 
-def scores_of(attempts: Sequence[Attempt]) -> Iterator[RealScore]:
-    """Yield the score of each mutant in a record, in the order of their first attempts."""
-    for name in dict.fromkeys(attempt.name for attempt in attempts):
-        yield RealScore(name, tuple(attempt for attempt in attempts if attempt.name == name))
-
-
 def by_profile(scores: Sequence[RealScore]) -> Counter[str]:
     """Return how many mutants each profile caught."""
     return Counter(score.caught.profile for score in scores if score.caught is not None)

@@ -42,12 +42,12 @@ def test_processors_and_memory_limit_the_clusters(sample: Sample, fitting: int) 
     ("sample", "fitting"),
     [
         (Sample(1, 1.1, 0), 2),
-        (Sample(1, 1.3, 0), 1),
+        (Sample(1, 1.3, 0), 2),
         (Sample(1, 0.7, 0), 3),
         (Sample(1, 0.1, 0), 6),
         (Sample(4, 2.0, 0), 3),
         (Sample(2, 1.7, 0), 2),
-        (Sample(2, 2.0, 0), 1),
+        (Sample(2, 2.0, 0), 2),
         (Sample(1, 0.1, 14 * GB), 1),
     ],
 )
