@@ -16,7 +16,7 @@ HEAD = """# Regression suite: bugs planted in etcd and NATS
 
 Each row is one bug, planted alone in a released server. A model chose the bugs from published reports about this or
 another system. **capsize was tuned on them**, so a score shows that it still finds these bugs, and not how likely it
-is to find yours. For that, see the untuned [results](../../docs/results.md).
+is to find yours. For that, see the untuned [first scores](../README.md#first-scores).
 
 ```
 $ python bench/planted_servers.py --only {example} --campaign

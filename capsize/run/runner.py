@@ -102,7 +102,7 @@ def _attempt(
             session.open(open_backend)
         except Interrupted as interrupted:
             raise EndedEarly(
-                f"interrupted by {interrupted.by} before the load began; nothing was recorded, nothing is left running"
+                f"interrupted by {interrupted.by} before the load began; nothing is left running"
             ) from None
         with closing(session):
             scenarios = ScenarioPlayer(session)

@@ -193,10 +193,9 @@ def _outvote(session: Session, objects: Objects, election_s: float, share: float
     with contextlib.ExitStack() as cuts:
         with session.delay(rest, 1000 * election_s * share), session.cut(stale):
             objects.submit(old)
-            if old_term is None:  # a status without a term may name no candidate either; then it is only played
-                high = session.until(find_candidate, election_s) or rest[0]
-            else:
-                high = session.until(find_candidate, SLOW_ELECTIONS * election_s)
+            high = session.until(find_candidate, election_s * (1 if old_term is None else SLOW_ELECTIONS))
+            if high is None and old_term is None:  # such a status may name no candidate; the test is only played
+                high = rest[0]
             if high is None:
                 return "no node stood for an election"
             away = session.others(high, stale)[: len(stale)]
