@@ -281,12 +281,13 @@ def commits_have_a_majority(events: Sequence[TraceEvent], logs: list[Log]) -> bo
 
 
 def configurations_agree(events: Sequence[TraceEvent], logs: list[Log]) -> bool:
-    """All servers read the same configuration out of the same entry, and each differs by one voter from the last."""
+    """All servers read the same configuration out of the same entry."""
     read: dict[tuple[int, int], set[str]] = {}
     for event, log in zip(events, logs, strict=True):
         index = event.x.get("index")
-        if event.ev == "config" and index in log:
+        base = event.state.base or (0, 0)
+        if event.ev == "config" and index and (index in log or index == base[0]):  # or the last one of a snapshot
             voters = set(event.state.cfg or ())
-            if read.setdefault((index, log[index][0]), voters) != voters:
+            if read.setdefault((index, log[index][0] if index in log else base[1]), voters) != voters:
                 return False
     return True
