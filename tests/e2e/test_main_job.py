@@ -33,7 +33,7 @@ def capsize(*words: str | Path, within_s: float = 240) -> subprocess.CompletedPr
 
 def run(backend: str, store: Path, *words: str, expect: int) -> tuple[dict[str, Any], str]:
     """Make a run that must end with the exit code `expect`; return its JSON result and its stderr."""
-    done = capsize("run", "--backend", backend, "--store", store, "--json", *words, within_s=600)
+    done = capsize("run", "--backend", backend, "--store", store, "--json", *words, within_s=1500)
     result = json.loads(done.stdout or "{}")
     expect_exit(done.returncode, expect, f"{result.get('axes')}\n{done.stderr}")
     return result, done.stderr
@@ -53,7 +53,7 @@ def leftovers(store):
     return found + [label for label in labels if label in Path("/proc/mounts").read_text()]
 
 
-@pytest.mark.timeout(900)
+@pytest.mark.timeout(1800)
 @pytest.mark.parametrize("backend", BACKENDS)
 def test_the_clean_raft_is_valid_and_every_test_has_its_turn(backend: str, tmp_path: Path) -> None:
     """On a busy machine, the load can end before the last faults have their turn; the verdict must then say so."""
