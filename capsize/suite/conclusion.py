@@ -99,7 +99,7 @@ def row_of(entry: Entry, suite: Suite) -> ResultRow:
         0 if finished is None else operations_of(finished.verdict),
         played.anomaly,
         played.known_bug,
-        rule and rule.says,
+        None if rule is None else rule.says,
         test.config.seed,
         (test.setup.repeat or suite.command(test.config)) if entry.tries else None,
     )
