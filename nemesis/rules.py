@@ -483,7 +483,7 @@ RULES: tuple[Rule, ...] = (
         "A follower that forwards commands passes each on once, and goes on with the next leader.",
         "thesis §6.2",
         ("forwarding-follower",),
-        (Caught("stall.forwarding_ends", "old-leader:useless"),),
+        (Uncaught("stall.forwarding_ends", "No test catches it reliably: the term must change at one moment."),),
     ),
     Rule(
         "exactly-once",

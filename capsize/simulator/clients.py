@@ -183,7 +183,7 @@ class Clients:
                 result,
                 node=request.node.name,
                 error=error,
-                meta=meta,
+                meta=NOTHING if outcome == "info" else meta,  # the file has no line for an end that never came
             )
         )
         if outcome == "ok" and f != "read":

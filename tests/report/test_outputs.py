@@ -14,7 +14,6 @@ import pytest
 from jsonschema import Draft202012Validator
 
 from capsize.cli import invoke
-from capsize.cli.commands import campaign
 from capsize.cli.commands.bisect import as_data
 from capsize.errors import CapsizeError
 from capsize.finding.bisect import Bisected, Tally
@@ -43,6 +42,13 @@ def held(data: Any, part: str) -> None:
     assert problems == []
 
 
+def play_on(place, monkeypatch):
+    def run(*args, **given):
+        return runner.run(*args, **given | {"open_backend": place})
+
+    monkeypatch.setattr("capsize.suite.playing.run", run)
+
+
 @pytest.fixture
 def fake(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Path:
     """Real commands on a cluster inside this process; returns their store."""
@@ -55,8 +61,7 @@ def fake(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Path:
         return CreatedCluster(cluster, "fake: this is a test")
 
     monkeypatch.setattr(runner, "create_cluster", place)
-    monkeypatch.setattr(campaign, "where", lambda configs: "fake")
-    monkeypatch.setitem(campaign.execute.__kwdefaults__, "open_backend", place)
+    play_on(place, monkeypatch)
     monkeypatch.delenv("GITHUB_STEP_SUMMARY", raising=False)
     return tmp_path / "store"
 
@@ -117,7 +122,7 @@ def test_run_replay_check_and_list_print_what_the_schema_says(
     assert run["origin_ns"] > 0
     cases = ElementTree.parse(junit).getroot().findall(".//testcase")
     assert len(cases) == 1
-    assert "register under kill-leader" in summary.read_text()
+    assert "1 test: 1 passed" in summary.read_text()
     invoke(["replay", str(folder), "--store", str(fake), "--json", "--quiet"])
     again = printed(capsys)
     held(again, "run")
@@ -180,7 +185,7 @@ def test_a_finding_of_the_simulator_is_kept_as_the_schema_says(
 def test_a_campaign_prints_and_keeps_what_the_schema_says_also_of_what_could_not_run(
     fake: Path, capsys: pytest.CaptureFixture[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    works = campaign.execute.__kwdefaults__["open_backend"]
+    works = runner.create_cluster
 
     def place(made: RunPlan, label: str) -> CreatedCluster:
         if made.config.seed == 6:
@@ -188,7 +193,7 @@ def test_a_campaign_prints_and_keeps_what_the_schema_says_also_of_what_could_not
         found: CreatedCluster = works(made, label)
         return found
 
-    monkeypatch.setitem(campaign.execute.__kwdefaults__, "open_backend", place)
+    play_on(place, monkeypatch)
     junit, summary = tmp_path / "j.xml", tmp_path / "s.md"
     words = ["campaign", *RUN, "--runs", "2", "--faults", "none", "--store", str(fake), "--json", "--quiet"]
     monkeypatch.setattr(sys, "argv", ["capsize", *words])

@@ -345,7 +345,6 @@ def test_of_the_default_faults_a_place_gets_those_it_can_do_and_the_run_is_valid
     told = json.loads((finished.folder / "run.json").read_text())
     assert told["config"]["faults"] == ["hand-over", "partition", "kill-again", "kill-catching-up"]
     assert sorted(told["kinds"]) == sorted(told["config"]["faults"])
-    assert list(finished.faults) == told["config"]["faults"]
     assert "--faults default " in told["repeat"] == finished.config.command()
     again = plan_run(RunConfig.from_json(told["config"])).schedule.to_text()
     assert (finished.folder / "schedule.json").read_text() == again

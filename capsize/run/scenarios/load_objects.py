@@ -51,6 +51,8 @@ class LoadObjects(Objects):
     All clients run meanwhile, also those of other nodes: one of them may hold what the others wait for, such as a lock.
     """
 
+    has_own_keys = False
+
     def __init__(
         self, session: ClusterControl, load: Callable[[], AbstractContextManager[object]], tally: LoadTally, count: int
     ) -> None:

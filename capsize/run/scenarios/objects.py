@@ -28,6 +28,9 @@ Via = Nodes | None
 class Objects:
     """`objects[0]` is the first, `objects[:4]` the first four. Methods return how many requests succeeded."""
 
+    has_own_keys = True
+    """Whether `change` sends commands for exactly its keys, so that a refused one can be tried again."""
+
     def __init__(self, session: ClusterControl, source: ObjectSource, keys: Sequence[int], answers: Answers) -> None:
         self.keys = list(keys)
         self._session, self._source, self._answers = session, source, answers

@@ -481,4 +481,4 @@ class Session(ClusterControl):
             index = objects.keys.index(key)
             return objects[index : index + 1].change(leader) > 0
 
-        return self.requests.answers.insist_on_commands(self, leader, objects.keys, send)
+        return not objects.has_own_keys or self.requests.answers.insist_on_commands(self, leader, objects.keys, send)
