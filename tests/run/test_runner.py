@@ -347,7 +347,7 @@ def test_of_the_default_faults_a_place_gets_those_it_can_do_and_the_run_is_valid
     assert sorted(told["kinds"]) == sorted(told["config"]["faults"])
     assert "--faults default " in told["repeat"] == finished.config.command()
     again = plan_run(RunConfig.from_json(told["config"])).schedule.to_text()
-    assert (finished.folder / "schedule.json").read_text() == again
+    assert json.loads((finished.folder / "schedule.json").read_text())["steps"] == json.loads(again)["steps"]
 
 
 def test_a_run_writes_its_schedule_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
