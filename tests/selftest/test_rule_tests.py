@@ -24,11 +24,12 @@ from capsize.run.origin.provenance import commit
 from capsize.run.plan.setup import Setup
 from capsize.run.runner import run
 
-pytestmark = [pytest.mark.slow, pytest.mark.realtime, pytest.mark.fuse]
+pytestmark = [pytest.mark.slow, pytest.mark.realtime, pytest.mark.fuse, pytest.mark.timeout(900)]
 SEEN = json.loads((Path(__file__).parent / "seen_styles.json").read_text())
 """For each mutant, the styles in which its test has caught it; for each scenario, those in which it has passed."""
 CHOSEN = list(STYLES)[zlib.crc32((commit() or "").rstrip("+").encode()) % len(STYLES)]
-SEEDS = range(1, 6)
+SEEDS = range(1, 13)
+"""A row ends at its first success. Some depend on a race, which a busy machine seldom wins."""
 CAUGHT = [entry for rule in RULES for entry in rule.mutants if isinstance(entry, Caught)]
 IN_TRACE = {"term": "term", "last_index": "last", "commit_index": "commit"}
 
@@ -75,13 +76,14 @@ def play(store, name, seed, **options):
 
 @pytest.mark.parametrize(("entry", "style"), list(mutant_rows()))
 def test_a_test_fails_on_its_mutant(entry, style, tmp_path):
-    runs = (play(tmp_path, entry.test, seed, style=style, mutant=entry.mutant, trace="off") for seed in SEEDS)
+    seeds = SEEDS if style in SEEN.get(entry.mutant, ["plain"]) else SEEDS[:3]
+    runs = (play(tmp_path, entry.test, seed, style=style, mutant=entry.mutant, trace="off") for seed in seeds)
     assert any(finished.verdict.valid is False for finished in runs)
 
 
 @pytest.mark.parametrize(("name", "style"), list(sound_rows()))
 def test_a_test_passes_on_the_sound_raft_and_the_traces_confirm_its_state(name, style, tmp_path):
-    for seed in SEEDS:
+    for seed in SEEDS[:5]:
         finished = play(tmp_path, name, seed, style=style)
         assert finished.verdict.valid is not False, finished.verdict.anomalies
         evidence = Evidence(finished.folder, json.loads((finished.folder / "run.json").read_text()))
