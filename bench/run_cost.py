@@ -32,7 +32,8 @@ LIMIT_S = 1200
 def ask(python: str, *words: str) -> dict[str, Any]:
     """Return the JSON answer of a command."""
     argv = [python, "-P", "-m", "capsize", *words, "--json"]
-    return json.loads(subprocess.run(argv, stdout=subprocess.PIPE, timeout=LIMIT_S, check=False).stdout)
+    elsewhere = tempfile.gettempdir()  # in this checkout, the other release's helper processes would import our code
+    return json.loads(subprocess.run(argv, stdout=subprocess.PIPE, cwd=elsewhere, timeout=LIMIT_S, check=False).stdout)
 
 
 def measure(python: str, *words: str) -> dict[str, Any]:
@@ -53,7 +54,7 @@ def measure(python: str, *words: str) -> dict[str, Any]:
 def main() -> int:
     """Measure both releases, record the figures, and print their ratios."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("python", help="the Python that has the other release")
+    parser.add_argument("python", type=os.path.abspath, help="the Python that has the other release")
     parser.add_argument("--system", choices=SYSTEMS, default="hashikv")
     parser.add_argument("--backend", default="local")
     parser.add_argument("--workers", nargs="+", default=["auto"], help="this release makes one run with each")
@@ -65,7 +66,7 @@ def main() -> int:
     newer = f"--skip-faults={','.join(name for name in SCENARIOS if name not in known)}"
     with tempfile.TemporaryDirectory(prefix="capsize-cost-") as folder:
         run = ["run", "--quiet", f"--system={SYSTEMS[asked.system].system}", f"--backend={asked.backend}", "--seed=1"]
-        run.append(f"--store={asked.store or folder}")
+        run.append(f"--store={Path(asked.store or folder).absolute()}")
         for python in (asked.python, sys.executable):  # a first run also builds the server, and compiles capsize
             ask(python, *run, "--faults=none", "--time-limit=1")
         with OtherLoad() as load:
