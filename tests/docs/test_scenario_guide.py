@@ -19,14 +19,14 @@ pytestmark = [pytest.mark.long, pytest.mark.realtime, pytest.mark.fuse, pytest.m
 def test_the_scenario_tells_the_two_releases_apart(tmp_path, monkeypatch, options, anomalies):
     monkeypatch.chdir(tmp_path)
     (source,) = re.findall(r"```python\n(.*?)```", GUIDE.read_text(encoding="utf-8"), re.DOTALL)
-    Path("leases.py").write_text(source)
+    Path("guide_leases.py").write_text(source)
     config = RunConfig(
         seed=1,
         system="etcd",
         workload="etcd-expiry",
         nodes=3,
         backend="local",
-        faults=("leases:renew_at_once",),
+        faults=("guide_leases:renew_at_once",),
         options=options,
     )
     verdict = run(config, tmp_path / "store").verdict
