@@ -126,13 +126,17 @@ def _spellings(value: str) -> set[str]:
     from html import escape
     from urllib.parse import quote
 
+    in_shell = value.replace("'", "'\"'\"'")
     spellings = {
         value,
         json.dumps(value)[1:-1],
         json.dumps(value, ensure_ascii=False)[1:-1],
         json.dumps(json.dumps(value)[1:-1])[1:-1],
         repr(value)[1:-1],
-        value.replace("'", "'\"'\"'"),
+        in_shell,
+        json.dumps(in_shell)[1:-1],  # a command that is stored, or shown on a page
+        json.dumps(in_shell, ensure_ascii=False)[1:-1],
+        escape(in_shell),
         quote(value, safe="", errors="replace"),
         escape(value),
         escape(value, quote=False),
