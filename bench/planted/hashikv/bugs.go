@@ -28,12 +28,18 @@ const (
 	bugSnapshotInPlace     bug = "snapshot-in-place"
 	bugStickyLeaderAddress bug = "sticky-leader-address"
 
-	// The second set has neutral names, so that a name tells nothing about its bug.
+	// The later sets have neutral names, so that a name tells nothing about its bug.
 	bugSecond1 bug = "second-1"
 	bugSecond2 bug = "second-2"
 	bugSecond3 bug = "second-3"
 	bugSecond4 bug = "second-4"
 	bugSecond5 bug = "second-5"
+
+	bugThird1 bug = "third-1"
+	bugThird2 bug = "third-2"
+	bugThird3 bug = "third-3"
+	bugThird4 bug = "third-4"
+	bugThird5 bug = "third-5"
 )
 
 var allBugs = []bug{
@@ -57,6 +63,11 @@ var allBugs = []bug{
 	bugSecond3,
 	bugSecond4,
 	bugSecond5,
+	bugThird1,
+	bugThird2,
+	bugThird3,
+	bugThird4,
+	bugThird5,
 }
 
 // A bugSet holds the bugs that are switched on. It implements flag.Value.

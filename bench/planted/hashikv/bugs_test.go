@@ -232,6 +232,60 @@ var scenarios = map[bug]func(c *cluster, a, b, d string) bool{
 		c.crash(d, processKill)
 		return c.unavailable(a)
 	},
+
+	bugThird1: func(c *cluster, a, b, d string) bool {
+		c.disks[a].stall(logFile)
+		c.call(b, "write", request{Key: "other", Value: "slow"})
+		c.disks[a].resume()
+		time.Sleep(time.Second)
+		return c.read(b, "k") != "old"
+	},
+
+	bugThird2: func(c *cluster, a, b, d string) bool {
+		for _, id := range []string{b, d} {
+			c.disks[id].failNextWrite()
+		}
+		c.fill(a)
+		time.Sleep(time.Second)
+		for _, id := range []string{b, d} {
+			c.crash(id, processKill)
+			c.start(id)
+		}
+		return c.unavailable(a)
+	},
+
+	bugThird3: func(c *cluster, a, b, d string) bool {
+		c.disks[b].stall(snapshotFile)
+		go c.call(b, "snapshot", request{})
+		time.Sleep(10 * time.Millisecond)
+		c.crash(b, processKill)
+		c.fill(a)
+		c.must(a, "snapshot", request{})
+		c.start(b)
+		time.Sleep(15 * time.Second)
+		c.crash(d, processKill)
+		return c.unavailable(a)
+	},
+
+	bugThird4: func(c *cluster, a, b, d string) bool {
+		c.write(a, "k", "new")
+		c.must(a, "snapshot", request{})
+		c.crash(a, processKill)
+		c.start(a)
+		c.makeLeader(a)
+		return c.read(a, "k") != "new"
+	},
+
+	bugThird5: func(c *cluster, a, b, d string) bool {
+		for _, id := range founders {
+			c.must(id, "snapshot", request{})
+		}
+		for _, id := range founders {
+			c.crash(id, processKill)
+		}
+		c.start(founders...)
+		return c.unavailable(a)
+	},
 }
 
 func harms(t *testing.T, scenario, switchedOn bug) (harmed bool) {

@@ -42,7 +42,7 @@ func (n *node) forward(ctx context.Context, op string, req request) reply {
 		return failure(statusRetry, errors.New("no leader"))
 	}
 	var r reply
-	status, err := n.post(ctx, address, op, req, &r)
+	status, err := n.postToLeader(ctx, address, op, req, &r)
 	if err == nil {
 		if r.Status = status; status == statusRetry {
 			n.cachedLeader.Store(nil)
@@ -75,9 +75,20 @@ func (n *node) leaderAddress() string {
 	return address
 }
 
+func (n *node) postToLeader(ctx context.Context, address, op string, req request, out *reply) (int, error) {
+	if n.bugs.has(bugThird1) {
+		return n.postPooled(ctx, address, op, req, out)
+	}
+	return n.post(ctx, address, op, req, out)
+}
+
 // post calls another node's API and decodes its answer into out.
 func (n *node) post(ctx context.Context, address, op string, req request, out any) (int, error) {
-	ctx, cancel := context.WithTimeout(ctx, forwardTimeout)
+	return n.postWithin(ctx, forwardTimeout, address, op, req, out)
+}
+
+func (n *node) postWithin(ctx context.Context, timeout time.Duration, address, op string, req request, out any) (int, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	body, err := json.Marshal(req)
 	if err != nil {

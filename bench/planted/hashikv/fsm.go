@@ -31,6 +31,7 @@ type fsm struct {
 	bugs  bugSet
 	mu    sync.Mutex
 	state fsmState
+	queue []command // only with bugThird4: writes that state.Data does not hold yet
 
 	abandoned sync.Map // IDs of commands that this node proposed and no longer waits for
 }
@@ -49,6 +50,11 @@ func (f *fsm) Apply(entry *raft.Log) any {
 	if _, skip := f.abandoned.LoadAndDelete(c.ID); skip {
 		return replyOK
 	}
+	if f.bugs.has(bugThird4) && c.Op == "write" {
+		f.enqueue(c)
+		return replyOK
+	}
+	f.drain()
 	switch c.Op {
 	case "write":
 		f.state.Data[c.Key] = c.Value
@@ -68,6 +74,7 @@ func (f *fsm) Apply(entry *raft.Log) any {
 func (f *fsm) get(key string) *string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	f.drain()
 	if value, ok := f.state.Data[key]; ok {
 		return &value
 	}
@@ -77,6 +84,7 @@ func (f *fsm) get(key string) *string {
 func (f *fsm) copyState() fsmState {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	f.drain()
 	return fsmState{Index: f.state.Index, Data: maps.Clone(f.state.Data)}
 }
 
@@ -90,6 +98,9 @@ func (f *fsm) digest() (uint64, string) {
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if f.bugs.has(bugLiveSnapshot) {
 		return fsmSnapshot(f.copyState), nil
+	}
+	if f.bugs.has(bugThird4) {
+		return f.snapshotWithoutQueue(), nil
 	}
 	state := f.copyState()
 	return fsmSnapshot(func() fsmState { return state }), nil
@@ -105,7 +116,7 @@ func (f *fsm) Restore(source io.ReadCloser) error {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.state = state
+	f.state, f.queue = state, nil
 	return nil
 }
 

@@ -162,7 +162,7 @@ func (s *logStore) StoreLogs(entries []*raft.Log) error {
 	if s.broken != nil {
 		return s.broken
 	}
-	if s.failed != nil { // start again from what is known to be stored
+	if s.failed != nil && !s.bugs.has(bugThird2) { // start again from what is known to be stored
 		if err := s.rewrite(s.entries); err != nil {
 			return err
 		}

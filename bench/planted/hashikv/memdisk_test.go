@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 )
 
 // memDisk is a disk that knows what has been synced, and that can be stalled.
@@ -13,6 +14,7 @@ type memDisk struct {
 	files  map[string]*memFile
 	prefix string        // Create and Sync wait for gate on names that begin with it
 	gate   chan struct{} // nil unless stalled
+	full   bool          // the next Write stores half of its bytes and fails
 }
 
 type memFile struct {
@@ -28,6 +30,12 @@ func (d *memDisk) stall(prefix string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.prefix, d.gate = prefix, make(chan struct{})
+}
+
+func (d *memDisk) failNextWrite() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.full = true
 }
 
 func (d *memDisk) resume() {
@@ -97,6 +105,11 @@ func (d *memDisk) Rename(from, to string) error {
 func (f *memFile) Write(p []byte) (int, error) {
 	f.disk.mu.Lock()
 	defer f.disk.mu.Unlock()
+	if f.disk.full {
+		f.disk.full = false
+		f.data = append(f.data, p[:len(p)/2]...)
+		return len(p) / 2, syscall.ENOSPC
+	}
 	f.data = append(f.data, p...)
 	return len(p), nil
 }

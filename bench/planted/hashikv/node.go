@@ -39,6 +39,7 @@ type node struct {
 	stop         context.CancelFunc
 	readyTerm    atomic.Uint64          // the term in which this node has caught up as leader
 	cachedLeader atomic.Pointer[string] // where requests are forwarded
+	pool         connectionPool         // only with bugThird1
 }
 
 func startNode(cfg config) (*node, error) {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"io/fs"
 	"sync"
 
 	"github.com/hashicorp/raft"
@@ -19,9 +20,10 @@ type storedSnapshot struct {
 
 // snapshotStore is a raft.SnapshotStore that keeps the newest snapshot in one file.
 type snapshotStore struct {
-	disk    disk
-	bugs    bugSet
-	writing ioLock // held by the open sink
+	disk     disk
+	bugs     bugSet
+	writing  ioLock // held by the open sink
+	leftover bool   // only with bugThird3: a temporary file was there at the start
 
 	mu     sync.Mutex
 	newest *storedSnapshot
@@ -30,6 +32,9 @@ type snapshotStore struct {
 
 func openSnapshotStore(d disk, bugs bugSet) (*snapshotStore, error) {
 	s := &snapshotStore{disk: d, bugs: bugs, writing: newIOLock()}
+	if bugs.has(bugThird3) {
+		_, s.leftover, _ = readIfExists(d, snapshotFile+".tmp")
+	}
 	data, exists, err := readIfExists(d, snapshotFile)
 	if !exists {
 		return s, err
@@ -75,6 +80,9 @@ func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 
 func (s *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64,
 	members raft.Configuration, membersIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
+	if s.leftover {
+		return nil, fmt.Errorf("create %s.tmp: %w", snapshotFile, fs.ErrExist)
+	}
 	s.writing.Lock()
 	sink := &snapshotSink{
 		store:    s,
@@ -144,6 +152,9 @@ func (k *snapshotSink) Close() error {
 }
 
 func (k *snapshotSink) save(snap *storedSnapshot) error {
+	if k.store.bugs.has(bugThird5) {
+		snap = withoutMembers(*snap)
+	}
 	payload, err := json.Marshal(snap)
 	if err != nil {
 		return err

@@ -27,12 +27,18 @@ const (
 	bugCommitBeforeSnapshot      Bug = "commit-before-snapshot"
 	bugSnapshotPredatesMember    Bug = "snapshot-predates-member"
 
-	// The second set has neutral names, so that a name tells nothing about its bug.
+	// The later sets have neutral names, so that a name tells nothing about its bug.
 	bugSecond1 Bug = "second-1"
 	bugSecond2 Bug = "second-2"
 	bugSecond3 Bug = "second-3"
 	bugSecond4 Bug = "second-4"
 	bugSecond5 Bug = "second-5"
+
+	bugThird1 Bug = "third-1"
+	bugThird2 Bug = "third-2"
+	bugThird3 Bug = "third-3"
+	bugThird4 Bug = "third-4"
+	bugThird5 Bug = "third-5"
 )
 
 var allBugs = []Bug{
@@ -42,6 +48,7 @@ var allBugs = []Bug{
 	bugDisplacedWriteRejected, bugSnapshotFailureUnreported, bugTransferFlagStuck,
 	bugBlockingSend, bugCommitBeforeSnapshot, bugSnapshotPredatesMember,
 	bugSecond1, bugSecond2, bugSecond3, bugSecond4, bugSecond5,
+	bugThird1, bugThird2, bugThird3, bugThird4, bugThird5,
 }
 
 // A BugSet holds the bugs that are switched on. It implements flag.Value.

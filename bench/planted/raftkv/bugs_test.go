@@ -300,6 +300,71 @@ var scenarios = map[Bug]scenario{
 		time.Sleep(30 * time.Second)
 		return c.do(2, write("new")).Code
 	}},
+
+	// Node 2 completes the quorum for a write, and takes a snapshot before it learns of the commit.
+	bugThird1: {"new", "old", func(c *cluster) string {
+		c.must(1, write("old"))
+		settle()
+		commit := c.status(1).Commit
+		c.set(faults{drop: func(m *pb.Message) bool { return isolate(3)(m) || m.GetCommit() > commit }})
+		c.must(1, write("new"))
+		c.must(2, takeSnapshot)
+		c.kill(1, 2)
+		c.set(faults{})
+		c.start(2)
+		return c.read(2)
+	}},
+
+	bugThird2: {"new", "old", func(c *cluster) string {
+		c.must(1, write("old"))
+		settle()
+		c.kill(1)
+		c.start(1)
+		c.elect(1, faults{})
+		settle()
+		c.must(1, write("new"))
+		return c.read(2)
+	}},
+
+	// Node 3 misses two terms, and returns when the leader is gone.
+	bugThird3: {"new", codeUnknown, func(c *cluster) string {
+		c.set(faults{drop: isolate(3)})
+		c.must(1, Command{Op: "transfer", Node: 2})
+		settle()
+		c.must(2, Command{Op: "transfer", Node: 1})
+		settle()
+		c.must(1, write("new"))
+		c.kill(1)
+		settle()
+		c.set(faults{})
+		time.Sleep(30 * time.Second)
+		return c.read(2)
+	}},
+
+	// Node 1 does not hear that its handover succeeded.
+	bugThird4: {codeUnknown, "old", func(c *cluster) string {
+		c.must(1, write("old"))
+		settle()
+		c.read(1)
+		deaf := faults{drop: func(m *pb.Message) bool { return m.GetTo() == 1 }}
+		c.set(deaf)
+		c.must(1, Command{Op: "transfer", Node: 2})
+		c.elect(2, deaf)
+		c.must(2, write("new"))
+		return c.read(1)
+	}},
+
+	// A client repeats a change of members while the first attempt is not yet committed.
+	bugThird5: {codeOK, codeRejected, func(c *cluster) string {
+		c.start(4)
+		c.set(faults{drop: func(m *pb.Message) bool { return m.GetType() == pb.MsgAppResp }})
+		for range 2 {
+			c.begin(1, Command{Op: "add", Node: 4, Addr: addr(4)})
+		}
+		c.set(faults{})
+		time.Sleep(30 * time.Second)
+		return c.do(1, write("new")).Code
+	}},
 }
 
 func TestSeveralBugsCanBeOn(t *testing.T) {

@@ -40,6 +40,7 @@ type Node struct {
 
 	quotaUsed int           // by proposals; only bugSecond5 limits it
 	elected   chan struct{} // only bugSecond4 closes it
+	third     thirdState
 }
 
 // NewNode recovers a node from its data directory, or makes a new one.
@@ -51,7 +52,7 @@ func NewNode(cfg Config) (*Node, error) {
 	n := &Node{
 		cfg: cfg, calls: make(chan func(), 1024), log: raft.NewMemoryStorage(), disk: d,
 		store: newStore(), writes: map[string]*pending{}, reads: map[string]*pending{},
-		elected: make(chan struct{}),
+		elected: make(chan struct{}), third: newThirdState(),
 	}
 	n.ctx, n.Stop = context.WithCancel(context.Background())
 	n.net = newTransport(n)
@@ -123,6 +124,9 @@ func (n *Node) handle(rd raft.Ready) error {
 	if n.cfg.Bugs.has(bugSecond4) && rd.SoftState != nil && rd.RaftState == raft.StateLeader {
 		close(n.elected)
 	}
+	if n.cfg.Bugs.has(bugThird5) && rd.SoftState != nil {
+		clear(n.third.changes)
+	}
 	if n.cfg.Bugs.has(bugAckBeforePersist) {
 		n.send(rd.Messages)
 		rd.Messages = nil
@@ -150,6 +154,9 @@ func (n *Node) handle(rd raft.Ready) error {
 	for _, state := range rd.ReadStates {
 		if r := n.reads[string(state.RequestCtx)]; r != nil && r.index == 0 {
 			r.index = state.Index
+			if n.cfg.Bugs.has(bugThird4) {
+				n.renewLease(r)
+			}
 			if n.cfg.Bugs.has(bugSecond2) {
 				for _, other := range n.readsWithoutIndex() {
 					other.index = state.Index
@@ -166,10 +173,21 @@ func (n *Node) send(messages []*pb.Message) {
 		if m.GetType() == pb.MsgTimeoutNow && n.transfer != nil {
 			n.transfer.handedOver = true
 		}
+		if n.cfg.Bugs.has(bugThird3) {
+			n.stampOwnTerm(m)
+		}
 		if !n.net.send(m) {
 			n.reportSent(m, false)
 		}
 	}
+}
+
+// step hands a peer's message to Raft.
+func (n *Node) step(m *pb.Message) {
+	if n.cfg.Bugs.has(bugThird3) && n.isOldPreVote(m) {
+		return
+	}
+	n.raft.Step(m)
 }
 
 // reportSent tells Raft how the delivery of m ended.
@@ -195,6 +213,9 @@ func (n *Node) apply(e *pb.Entry) error {
 		return err
 	case change != nil:
 		r = n.changeMembers(c, change)
+		delete(n.third.changes, c.ID)
+	case c.Op != "" && n.cfg.Bugs.has(bugThird2):
+		r = n.applyOnce(c)
 	case c.Op != "":
 		r = n.store.apply(c)
 	}
@@ -268,7 +289,7 @@ func (n *Node) snapshot(keep uint64) error {
 			return err
 		}
 		var after []*pb.Entry
-		if last, _ := n.log.LastIndex(); last > n.applied {
+		if last, _ := n.log.LastIndex(); last > n.applied && !n.cfg.Bugs.has(bugThird1) {
 			if after, err = n.log.Entries(n.applied+1, last+1, math.MaxUint64); err != nil {
 				return err
 			}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"crypto/rand"
 	"maps"
+	"time"
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -21,6 +22,7 @@ type pending struct {
 	done  chan<- Result // has room for the one answer
 	index uint64        // a write's place in the log, a read's read index; 0 until known
 	ticks int
+	asked time.Time // when a leader first asked for the read index; only with bugThird4
 }
 
 // transfer is a handover of leadership; no write is taken while it lasts.
@@ -35,6 +37,8 @@ func (n *Node) start(p *pending) {
 	switch {
 	case p.cmd.Op == "snapshot":
 		n.snapWaiters = append(n.snapWaiters, p.done)
+	case p.cmd.Op == "read" && n.cfg.Bugs.has(bugThird4) && status.RaftState == raft.StateLeader:
+		n.readWithLease(p)
 	case p.cmd.Op == "read":
 		id := rand.Text()
 		joins := n.cfg.Bugs.has(bugSecond2) && len(n.readsWithoutIndex()) > 0
@@ -58,7 +62,15 @@ func (n *Node) propose(p *pending) {
 		p.done <- rejected("too many proposals are under way")
 		return
 	}
+	changesMembers := p.cmd.Op == "add" || p.cmd.Op == "remove"
+	if len(n.third.changes) > 0 && !changesMembers {
+		p.done <- rejected("the members are being changed")
+		return
+	}
 	p.cmd.ID = rand.Text()
+	if n.cfg.Bugs.has(bugThird2) {
+		p.cmd.ID = n.nextProposalID()
+	}
 	var err error
 	switch data := toJSON(p.cmd); p.cmd.Op {
 	case "add":
@@ -74,6 +86,9 @@ func (n *Node) propose(p *pending) {
 	}
 	n.writes[p.cmd.ID] = p
 	n.quotaUsed++
+	if n.cfg.Bugs.has(bugThird5) && changesMembers {
+		n.third.changes[p.cmd.ID] = true
+	}
 }
 
 func (n *Node) finishWrite(id string, r Result) {

@@ -14,6 +14,9 @@ func TestCalmCluster(t *testing.T) {
 			withCluster(t, bug, func(c *cluster) {
 				for i := range 250 { // past two snapshots
 					c.must(uint64(i%3+1), write(strconv.Itoa(i)))
+					if bug == bugThird1 { // a snapshot amid writes and the restart below would set it off
+						time.Sleep(10 * time.Millisecond)
+					}
 				}
 				c.must(2, Command{Op: "cas", Key: "k", Expect: "249", Value: "swapped"})
 				if r := c.do(3, Command{Op: "cas", Key: "k", Expect: "249"}); r.Code != codeMismatch {

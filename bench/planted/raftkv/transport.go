@@ -125,7 +125,7 @@ func (t *transport) receive(w http.ResponseWriter, r *http.Request) {
 		m := &pb.Message{}
 		if kind != kindMessage || proto.Unmarshal(message, m) != nil || m.GetTo() != n.cfg.ID {
 			err = fmt.Errorf("not a message for node %d", n.cfg.ID)
-		} else if !n.post(r.Context(), func() { n.raft.Step(m) }) {
+		} else if !n.post(r.Context(), func() { n.step(m) }) {
 			err = fmt.Errorf("node %d is busy or stopping", n.cfg.ID)
 		}
 		body = rest
