@@ -9,6 +9,7 @@ from contextlib import closing
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
+from capsize.checker.survival.verdict import CHANGED_ONCE
 from capsize.config import RunConfig
 from capsize.history import store
 from capsize.history.verdict import Verdict
@@ -31,6 +32,8 @@ RUNS_PER_COLLECTION = 10
 because each check resets its counters (`gc_pause.py`)."""
 TRIAL_FOLDER = "skip-trial"
 """In the folder of a test that started again: the files of its first start."""
+FIRST_FOLDER = "first-cluster"
+"""In the folder of a test that needed a second cluster to prove a change of state: the files of the first."""
 
 _run_numbers = itertools.count(1)
 
@@ -77,11 +80,18 @@ def run(
     if next(_run_numbers) % RUNS_PER_COLLECTION == 0:
         gc.collect()
     try:
-        return _attempt(config, root, setup, argv, listener, open_backend, trial=None)
+        first = _attempt(config, root, setup, argv, listener, open_backend, trial=None)
     except _CannotSkip as error:  # no clock can be turned back, so the test needs a new cluster
-        trial = error.with_traceback(None)
-    setup = replace(setup, traits=replace(setup.traits, no_skips=trial.reason))
-    return _attempt(config, root, setup, argv, listener, open_backend, trial=trial)
+        setup = replace(setup, traits=replace(setup.traits, no_skips=error.reason))
+        first = _attempt(config, root, setup, argv, listener, open_backend, trial=error.with_traceback(None))
+    changed_once = first.verdict.figures.get("survival", {}).get(CHANGED_ONCE)
+    if not changed_once or first.verdict.valid is False or first.interrupted or setup.changed_once:
+        return first
+    setup = replace(setup, changed_once=changed_once)
+    second = run(config, root, setup, argv=argv, listener=listener, open_backend=open_backend)
+    with store.store_errors(first.folder, "keep the first cluster of the test"):
+        first.folder.rename(second.folder / FIRST_FOLDER)
+    return second
 
 
 def _attempt(

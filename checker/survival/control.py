@@ -2,7 +2,8 @@
 
 capsize sends the commands of a changed object to a new one, its clone, and leaves that alone until it is as old as the
 original was. If the clone goes the same way, time did it. Otherwise capsize takes the step again, and sees whether that
-changes the clone. A clone that never moves is watched for another minute, in case a periodic task met the step.
+changes the clone. Either way it then watches for a periodic task. If the clone never changes, only a new cluster can
+prove the change.
 
 A server with one state has no clones: it gets the commands again.
 """
@@ -44,8 +45,12 @@ class Cause(Enum):
     WATCHING = auto()
     """The clone is still too young."""
     NEEDS_REPEAT = auto()
+    NEEDS_NEW_CLONE = auto()
+    """The repeated step has changed the clone, but a periodic task may have met both steps."""
     NEEDS_SECOND_CONTROL = auto()
     """Neither time nor the repeated step has changed the clone."""
+    ONCE = auto()
+    """Nothing has changed the clone: a rare task did it, or a bug that needs the history of the original."""
     LATE_COMMAND = auto()
     """A command with an unknown outcome may have taken effect late, and the repeated step changed nothing."""
     UNCLEAR = auto()
@@ -96,10 +101,7 @@ class Causes:
         if clone is None:
             return Cause.UNTRIED
         cause = self._by_clone(change, clone, needs_repeat=may_be_late)
-        if (
-            cause in (Cause.STEP, Cause.NEEDS_REPEAT, Cause.NEEDS_SECOND_CONTROL)
-            and self._comparison.guess(change) is not None
-        ):
+        if isinstance(cause, Cause) and cause not in (Cause.WATCHING, Cause.UNCLEAR) and self._comparison.guess(change):
             return Cause.UNCLEAR
         return Cause.LATE_COMMAND if may_be_late and cause is Cause.UNCLEAR else cause
 
@@ -109,11 +111,15 @@ class Causes:
 
     def clone_of(self, change: Mismatch) -> Clone | None:
         """Return the changed object's clone in its last control."""
-        for control in reversed(self._controls(change)):
-            for each in control.facts.children("twins"):
-                if freeze(each["of"]) == change.query.key:
-                    return Clone(control, freeze(each["key"]), each["watch_s"])
-        return None
+        return next(reversed(self._clones(change)), None)
+
+    def _clones(self, change: Mismatch) -> list[Clone]:
+        return [
+            Clone(control, freeze(each["key"]), each["watch_s"])
+            for control in self._controls(change)
+            for each in control.facts.children("twins")
+            if freeze(each["of"]) == change.query.key
+        ]
 
     def _controls(self, change: Mismatch) -> list[Stage]:
         later = self._seen.stages[self._seen.stages.index(change.stage) :]
@@ -165,43 +171,50 @@ class Causes:
         control = clone.control
         if control.watched_s < self._settings.settle_s:  # its node may still be applying the commands
             return Cause.WATCHING
-        watch = _Watch(change, clone, self._seen, by_index=self._is_beside_clock(change))
+        watch = self._watch(change, clone)
         if watch.goes_the_same_way():
             return Why.BY_ITSELF
         if watch.age_s() < min(clone.watch_s, MAX_WATCH_S):
             return Cause.WATCHING
+        cause = self._by_repeat(change, clone)
+        if cause in (Cause.STEP, Cause.NEEDS_NEW_CLONE):
+            return cause
         if not watch.had_something_to_lose():
             return Cause.UNCLEAR
         has_timers = watch.has_moved() or change.field in self._moved_fields(control)
         if not (has_timers or needs_repeat or clone.watch_s > MAX_WATCH_S):
-            return self._by_still_clone(change, watch, clone)
-        if watch.has_moved(within_s=control.watched_s / 2) or change.stage.step is SurvivalStep.UPGRADE:
+            is_second_time = change.name in self._settings.changed_before.get(change.stage.step, ())
+            if is_second_time or self._comparison.exemptions.is_declared_state(change):
+                return Cause.STEP
+            if cause is Cause.UNCLEAR:  # a bug may depend on a snapshot, or on a fault during the load
+                return Cause.ONCE if clone.watch_s >= PERIODIC_S else Cause.NEEDS_SECOND_CONTROL
+        if watch.has_moved(within_s=control.watched_s / 2):
             cause = Cause.UNCLEAR
-        else:
-            cause = self._by_repeat(change, watch, control)
         return Why.BY_ITSELF if cause is Cause.UNCLEAR and watch.gets_new_values() else cause
 
-    def _by_still_clone(self, change: Mismatch, watch: _Watch, clone: Clone) -> Cause:
-        """A bug need not show again in the clone: it may depend on a snapshot, or on a fault during the load."""
-        cannot_repeat = clone.key == change.query.key or change.stage.step is SurvivalStep.UPGRADE
-        if cannot_repeat or clone.watch_s >= PERIODIC_S or self._comparison.exemptions.is_declared_state(change):
-            return Cause.STEP
-        cause = self._by_repeat(change, watch, clone.control)
-        return Cause.NEEDS_SECOND_CONTROL if cause is Cause.UNCLEAR else cause
-
-    def _is_beside_clock(self, change: Mismatch) -> bool:
-        """Return whether only its index may tell the place from a clock, as in `[total, ttl]`."""
+    def _watch(self, change: Mismatch, clone: Clone) -> _Watch:
+        """Only its index may tell the place from a clock, as in `[total, ttl]`."""
         ticking = self._comparison.exemptions.ticking
         names = {(f, *(step for step in field if isinstance(step, str))) for f, field in ticking}
-        return (change.query.f, *(step for step in change.difference.field if isinstance(step, str))) in names
+        name = (change.query.f, *(step for step in change.difference.field if isinstance(step, str)))
+        return _Watch(change, clone, self._seen, by_index=name in names)
 
-    def _by_repeat(self, change: Mismatch, watch: _Watch, control: Stage) -> Cause:
-        later = self._seen.stages[self._seen.stages.index(control) :]
+    def _by_repeat(self, change: Mismatch, latest: Clone) -> Cause:
+        """A task that met both the step and its repetition comes a third time, and then meets a further clone."""
+        if change.stage.step is SurvivalStep.UPGRADE:
+            return Cause.UNCLEAR
+        first = self._clones(change)[0]
+        later = self._seen.stages[self._seen.stages.index(first.control) :]
         again = next((each for each in later if each.step is change.stage.step), None)
         if again is None or again.watched_s < repeat_s(self._comparison, change):
             return Cause.NEEDS_REPEAT
+        watch = self._watch(change, first)
         old, new = (watch.values(heard) for heard in (self._seen.before(again), again.last))
-        return Cause.STEP if None not in (old, new) and old != new else Cause.UNCLEAR
+        is_quiet = watch.had_something_to_lose() and not watch.has_moved(within_s=first.control.watched_s / 2)
+        if None in (old, new) or old == new or not is_quiet:
+            return Cause.UNCLEAR
+        period_s = min(again.since_s(change.left_round), PERIODIC_S)
+        return Cause.STEP if latest.control.since_s(again.last) >= period_s else Cause.NEEDS_NEW_CLONE
 
     def _moved_fields(self, control: Stage) -> set[Field]:
         """Return the fields that changed in any object during a control."""

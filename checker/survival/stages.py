@@ -76,6 +76,8 @@ class Settings:
     """The keys that had a command with an unknown outcome."""
     upgraded: Sequence[str] | None = None
     """The nodes that were upgraded during the load; None without `--then`."""
+    changed_before: Mapping[str, Sequence[str]] = field(default_factory=dict[str, Sequence[str]])
+    """For each step, the fields that changed at it on the test's first cluster, if this is the second."""
 
     def rule(self, query: Invocation) -> QueryRule:
         """Return the rule for a query."""
@@ -106,6 +108,7 @@ class Settings:
             unused=stored.get("unused"),
             uncertain=stored.array("uncertain"),
             upgraded=None if stored.get("upgraded") is None else stored.texts("upgraded"),
+            changed_before=stored.child("changed_before"),
         )
 
 

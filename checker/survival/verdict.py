@@ -44,6 +44,9 @@ MAX_NAMED = 3
 NO_STATE = "every query answered as it does for an object without commands"
 UNTRIED = "the run ended before capsize could try whether that happens by itself"
 UNCLEAR = "capsize could not tell whether that happens by itself"
+ONCE = "that was seen only once, which a rare periodic task can explain"
+CHANGED_ONCE = "changed_once"
+"""A figure: the `fields` of each step whose change only a new cluster can prove, and the step's time as `window_s`."""
 NOT_LED = "that node never led, and no query is local"
 NO_SECOND_LEADER = "no query is local, and no two nodes were seen to answer as the leader"
 BEHIND = "the nodes are not known to have applied all entries (`applied_index` in the status)"
@@ -122,14 +125,14 @@ class _Judgement:
         self._causes = Causes(comparison, [each for one in self._assessments.values() for each in one.changes])
         self._survived: list[Stage] = []
         self._doubts: list[str] = []
+        self._once: list[Mismatch] = []
 
     def verdict(self) -> Verdict:
         for stage, assessment in self._assessments.items():
             if (anomaly := self._anomaly(stage, assessment)) is not None:
                 return safety_verdict(NAME, [anomaly], self._figures())
             self._weigh(stage, assessment)
-        if not self._doubts:
-            self._doubts = self._doubts_about_refusals()
+        self._doubts = self._doubts or self._doubts_about_refusals() or self._doubts_of_first_cluster()
         if self._doubts:
             doubts = Finding("unknown", tuple(dict.fromkeys(self._doubts)))
             return Verdict(NAME, {Axis.SAFETY: doubts}, figures=self._figures())
@@ -147,6 +150,14 @@ class _Judgement:
             f"the error was: {last.answer(query, '').error}; if that is an answer, let the client return it with `ok`"
             for query in self._comparison.refused_with_state(last)[:MAX_NAMED]
         ]
+
+    def _doubts_of_first_cluster(self) -> list[str]:
+        return [
+            f"after {STEP_NAMES[SurvivalStep(step)]}, {name} changed on the first cluster, but {ONCE}"
+            for step, names in self._seen.settings.changed_before.items()
+            for name in names
+            if name not in self._comparison.ignored
+        ][:MAX_NAMED]
 
     def _gap(self) -> str | None:
         if self._was_cut_short:
@@ -176,6 +187,8 @@ class _Judgement:
                 f"The cluster was idle. capsize sent the object's commands again, and watched for "
                 f"{clone.control.watched_s:.0f} s: no timer makes this change."
             )
+            if proved[0].name in self._seen.settings.changed_before.get(stage.step, ()):
+                proof += " An earlier cluster changed at the same step."
         untried = (Cause.UNTRIED, Cause.WATCHING)
         fields = {change.field for change in proved}
         alike = [each for each in assessment.changes if each.field in fields and self._causes.of(each) in untried]
@@ -220,6 +233,9 @@ class _Judgement:
             return None
         guess = self._comparison.guess(mismatch)
         reason = guess.value if guess is not None else UNCLEAR if cause is Cause.UNCLEAR else UNTRIED
+        if cause is Cause.ONCE:
+            reason = ONCE
+            self._once.append(mismatch)
         verb = "differed between the nodes" if mismatch.is_between_nodes else "changed"
         return f"{mismatch.name} {verb}, but {reason}; {_advice(mismatch, guess)}"
 
@@ -274,6 +290,16 @@ class _Judgement:
             "survived": list(dict.fromkeys(step.value for step in survived)),
             "ignored": ignored,
             "unchecked": unchecked,
+            **({CHANGED_ONCE: self._changed_once()} if self._once else {}),
+        }
+
+    def _changed_once(self) -> dict[str, Any]:
+        steps = sorted({each.stage.step for each in self._once})
+        return {
+            "fields": {
+                step.value: sorted({each.name for each in self._once if each.stage.step is step}) for step in steps
+            },
+            "window_s": round(max(each.stage.since_s(each.left_round) for each in self._once), 1),
         }
 
     def _unseen_nodes(self, agreeing: Sequence[set[str]]) -> dict[str, str]:

@@ -21,6 +21,7 @@ from capsize.history.formats import read_history
 from capsize.history.operation import Reply, freeze, thaw
 from capsize.history.recorder import Recorder
 from capsize.history.verdict import merge
+from capsize.run.plan.setup import Setup
 from capsize.run.survival.experiment import SurvivalExperiment
 from capsize.run.survival.observer import Observer, unused_keys
 from capsize.run.survival.steps import FAULTS
@@ -246,7 +247,7 @@ def _at_once(name, call):
 @patch("capsize.run.survival.commands.FURTHER_COMMANDS", 12)
 @patch("capsize.run.survival.asking.in_background", _at_once)
 @patch("capsize.run.clients.worker.BoundedClient", lambda client, timeout_s: client)
-def run(spec, server, folder, *, requests=30, seed=1, lines=(), takes_steps=True, **config):
+def run(spec, server, folder, *, requests=30, seed=1, lines=(), takes_steps=True, changed_once=None, **config):
     """Send a load to `server`, and check that its state survives. The event `loaded` comes in between."""
     workload = workload_of(spec)(seed, 1)
     replicas, world = Replicas(server, workload), World(3)
@@ -255,7 +256,9 @@ def run(spec, server, folder, *, requests=30, seed=1, lines=(), takes_steps=True
     cluster.then = replicas if replicas.upgrades else None
     config = RunConfig(seed=seed, recovery_timeout_s=15.0, **config)
     recorder = Recorder(folder / "history.jsonl", replicas)
-    plan = SimpleNamespace(workload=workload, system=replicas, config=config)
+    plan = SimpleNamespace(
+        workload=workload, system=replicas, config=config, setup=Setup(changed_once=changed_once or {})
+    )
     waiter = ReplicasWaiter(replicas)
     observer = Observer(plan, cluster, recorder, replicas, waiter, bool, bool)
     observer.ask_empty_cluster(unused_keys(workload) or [0])
@@ -274,6 +277,15 @@ def run(spec, server, folder, *, requests=30, seed=1, lines=(), takes_steps=True
     recorder.close()
     cluster.destroy()
     return Run(replicas, read_history(recorder.path), is_fit)
+
+
+def run_to_the_end(spec, server, folder):
+    """Like the runner, try a second cluster if only that can prove a change."""
+    first = run(spec, server, folder)
+    if changed_once := first.verdict().figures["survival"].get("changed_once"):
+        (folder / "second").mkdir()
+        return run(spec, server, folder / "second", changed_once=changed_once)
+    return first
 
 
 def _load(replicas, recorder, requests):

@@ -62,3 +62,5 @@ class Setup:
     """After this time it ends as after Ctrl-C."""
     reports_pass: bool = True
     """Whether it writes its report even if it is valid."""
+    changed_once: Mapping[str, Any] = field(default_factory=dict[str, Any])
+    """On the second cluster of a test: the figure of that name from the first (`checker/survival/verdict.py`)."""

@@ -59,7 +59,7 @@ class SurvivalExperiment:
     ) -> None:
         assert isinstance(plan.workload, SpecWorkload)
         self._plan, self._workload, self._cluster, self._recorder = plan, plan.workload, cluster, recorder
-        self._observer, self._steps = observer, steps
+        self._observer, self._steps, self._waiter = observer, steps, waiter
         self._commands = Commands(self._workload, observer.requests, clock, waiter)
         self._unused = unused_keys(self._workload)
         self._keys: list[Value] = []
@@ -83,6 +83,8 @@ class SurvivalExperiment:
         replaced = [step for step, name in REPLACED_BY.items() if name in reached and self._workload.is_fully_modelled]
         observer.start(self._describe(), without=exempt)
         observer.ask_about([*self._unused[:1], *self._keys, *self._keys_of_scenarios()])
+        if once := self._plan.setup.changed_once:  # a task that is due at some age must not meet the same step again
+            self._waiter.sleep(2 * once["window_s"], "another time for the steps")
         try:
             facts: dict[str, Any] = {"by_scenarios": [step.value for step in replaced]} if replaced else {}
             facts |= {} if takes_steps else {WITHOUT_STEPS: True}
@@ -157,6 +159,7 @@ class SurvivalExperiment:
             unused=next(iter(self._unused), None),
             uncertain=thaw(list(dict.fromkeys(op.key for op in history if op.outcome == "info"))),
             upgraded=None if cluster.then is None else sorted(cluster.upgraded),
+            changed_before=self._plan.setup.changed_once.get("fields", {}),
         )
 
     def _take(self, step: SurvivalStep, **facts: Any) -> Stage | None:
@@ -227,6 +230,9 @@ class SurvivalExperiment:
             for step in dict.fromkeys(change.stage.step for change in self._pending(Cause.NEEDS_REPEAT)):
                 if not self._is_decided():
                     self._repeat(step)
+            for _ in range(int(PERIODIC_S / SETTLE_S)):  # an old clone could meet a timer that the original did not
+                if (repeated := self._pending(Cause.NEEDS_NEW_CLONE)) and not self._is_decided():
+                    self._control(repeated, FIRST_CLONES)
             if (still := self._pending(Cause.NEEDS_SECOND_CONTROL)) and not self._is_decided():
                 self._control_again(still)
         return self._is_decided()

@@ -5,7 +5,7 @@ from recorded_stages import SETTLE_S, SILENT, UNUSED, ask, at, comparison_of, la
 
 from capsize.checker.survival.control import MAX_WATCH_S, PERIODIC_S, Cause, Causes
 from capsize.checker.survival.rules import QueryRule, Why
-from capsize.checker.survival.stages import Refusal
+from capsize.checker.survival.stages import Refusal, SurvivalStep
 
 CLONE, WATCH_S, GONE = 7, PERIODIC_S, Refusal("404")
 
@@ -24,8 +24,15 @@ def again(value, name="restart", seconds=SETTLE_S):
     return lasting(name, seconds, {CLONE: value}, repeat=True)
 
 
-def causes(*steps, **settings):
-    comparison = comparison_of(*steps, **settings)
+class Everything:
+    def __contains__(self, name):
+        return True
+
+
+def causes(*steps, is_second=True, **settings):
+    """On the second cluster of a test, a clone that stays proves the change."""
+    changed_before = dict.fromkeys(SurvivalStep, Everything()) if is_second else {}
+    comparison = comparison_of(*steps, changed_before=changed_before, **settings)
     stages = [each for each in comparison.seen.stages if not each.is_experiment]
     changes = [change for stage in stages for change in comparison.assess(stage).changes]
     found = Causes(comparison, changes)
@@ -64,7 +71,7 @@ def cause(old, new, *later, after="restart", **settings):
         ([1, 2], [], [control({0: [], 1: [4, 5], WATCH_S + 1: [4, 5]})], Cause.NEEDS_REPEAT),
         # it moves in another way
         ([1, 2], [], [control({0: [4, 5], 2: [4], WATCH_S: [4]})], Cause.NEEDS_REPEAT),
-        ([1, 2], [], [control({0: [4, 5], 2: [4], WATCH_S: [4]}), again([])], Cause.STEP),
+        ([1, 2], [], [control({0: [4, 5], 2: [4], WATCH_S: [4]}), again([])], Cause.NEEDS_NEW_CLONE),
         ([1, 2], [], [control({0: [4, 5], 2: [4], WATCH_S: [4]}), again([9])], Cause.UNCLEAR),
         ([1, 2], [], [control({0: [4, 5], 2: [4], WATCH_S: [4]}), again([], seconds=4)], Cause.NEEDS_REPEAT),
         ([1, 2], [], [control({0: [4, 5], 2: [4], WATCH_S: [4]}), again([], "snapshot")], Cause.NEEDS_REPEAT),
@@ -95,21 +102,28 @@ YOUNG = stays(5, 20, watch_s=20)
     ("later", "expected"),
     [
         ([], Cause.NEEDS_REPEAT),
-        ([again(0)], Cause.STEP),
+        ([again(0)], Cause.NEEDS_NEW_CLONE),
+        ([again(0), YOUNG], Cause.NEEDS_NEW_CLONE),
+        ([again(0), YOUNG, YOUNG], Cause.STEP),
+        ([again(0), YOUNG, control({0: 5, 10: 0}, watch_s=20)], Why.BY_ITSELF),
         ([again(5)], Cause.NEEDS_SECOND_CONTROL),
         ([again(5), stays(5, PERIODIC_S - 1)], Cause.WATCHING),
-        ([again(5), stays(5)], Cause.STEP),
+        ([again(5), stays(5)], Cause.ONCE),
         ([again(5), control({0: 5, 30: 0})], Why.BY_ITSELF),
     ],
 )
-def test_a_clone_that_stays_for_less_than_a_minute_does_not_rule_out_a_periodic_task(later, expected):
-    assert cause(5, 0, YOUNG, *later) is expected
+def test_a_clone_that_stays_does_not_rule_out_a_periodic_task(later, expected):
+    assert cause(5, 0, YOUNG, *later, is_second=False) is expected
 
 
-def test_a_short_watch_is_enough_if_the_step_cannot_be_repeated_or_the_field_is_declared():
+def test_a_change_must_show_twice_unless_the_field_is_declared():
+    assert cause(5, 0, YOUNG, after="upgrade", is_second=False) is Cause.NEEDS_SECOND_CONTROL
+    assert cause(5, 0, YOUNG, stays(5), after="upgrade", is_second=False) is Cause.ONCE
     assert cause(5, 0, YOUNG, after="upgrade") is Cause.STEP
-    assert cause(5, 0, stays(3, 20, watch_s=20, key=0)) is Cause.STEP
-    assert cause([1, 2], [2, 1], stays([3, 4], 20, watch_s=20), rules={"get": QueryRule(ordered=True)}) is Cause.STEP
+    assert cause(5, 0, stays(5), is_second=False) is Cause.NEEDS_REPEAT
+    assert cause(5, 0, stays(3, 20, watch_s=20, key=0), is_second=False) is Cause.NEEDS_REPEAT
+    ordered = {"get": QueryRule(ordered=True)}
+    assert cause([1, 2], [2, 1], stays([3, 4], 20, watch_s=20), rules=ordered, is_second=False) is Cause.STEP
 
 
 def test_a_repeated_step_without_an_answer_about_the_clone_proves_nothing():
@@ -124,7 +138,7 @@ def test_an_upgrade_cannot_be_repeated():
 def test_a_local_answer_gets_more_time_after_the_repeated_step():
     later, rules = control({0: [4, 5], 2: [4], WATCH_S: [4]}), {"get": QueryRule(local=True)}
     assert cause([1, 2], [], later, again([]), rules=rules) is Cause.NEEDS_REPEAT
-    assert cause([1, 2], [], later, again([], seconds=2 * SETTLE_S), rules=rules) is Cause.STEP
+    assert cause([1, 2], [], later, again([], seconds=2 * SETTLE_S), rules=rules) is Cause.NEEDS_NEW_CLONE
 
 
 def test_values_that_swap_their_places_have_no_direction():
@@ -182,7 +196,7 @@ def test_a_field_that_two_steps_changed_and_no_command_moves_is_not_proved():
         ("restart", [0], [stays(5)], Cause.STEP),
         ("leader-change", [1], [stays(5)], Cause.STEP),
         ("leader-change", [0], [stays(5)], Cause.NEEDS_REPEAT),
-        ("leader-change", [0], [stays(5), again(0, "leader-change")], Cause.STEP),
+        ("leader-change", [0], [stays(5), again(0, "leader-change"), stays(5)], Cause.STEP),
         ("leader-change", [0], [stays(5), again(5, "leader-change")], Cause.LATE_COMMAND),
     ],
 )
@@ -281,7 +295,7 @@ def test_a_timer_may_give_the_clone_another_id_or_time(old, new, in_clone, by_it
 
 
 def test_new_times_do_not_hide_what_the_repeated_step_shows():
-    assert cause(100, 104, control({0: 130, 1: 134, WATCH_S: 134}), again(200)) is Cause.STEP
+    assert cause(100, 104, control({0: 130, 1: 134, WATCH_S: 134}), again(200)) is Cause.NEEDS_NEW_CLONE
 
 
 @pytest.mark.parametrize(

@@ -309,7 +309,8 @@ def test_the_anomaly_names_the_nodes_that_were_upgraded_earlier(name, is_named):
 
 def test_changes_without_a_clone_count_with_a_proved_one_of_their_field():
     old, new = ({0: {"x": x}, 1: {"x": x + 10}, 2: {"y": x}} for x in (5, 6))
-    (anomaly,) = verdict_of(load(old), lasting("restart", 5, new), clone({"x": 5}, {"x": 5})).anomalies
+    steps = load(old), lasting("restart", 5, new), clone({"x": 5}, {"x": 5})
+    (anomaly,) = verdict_of(*steps, changed_before={"restart": ["get.x"]}).anomalies
     assert ("In 2 of 3 answers: get.x." in anomaly.because, "watched for 70 s" in anomaly.because[1]) == (True, True)
 
 

@@ -14,6 +14,7 @@ from capsize.config import RunConfig
 from capsize.errors import Declined
 from capsize.history.operation import Invocation
 from capsize.nemesis.scenario import SCENARIOS
+from capsize.run.plan.setup import Setup
 from capsize.run.survival import experiment as module
 from capsize.run.survival.observer import UNUSED_KEYS
 from capsize.workloads.framework.spec_workload import SpecWorkload
@@ -160,7 +161,10 @@ def run(monkeypatch):
             upgraded=parts.upgraded or (),
         )
         config = RunConfig(**{"seed": 1, "recovery_timeout_s": 15.0, "faults": ("default",), **parts.config})
-        plan, recorder = SimpleNamespace(workload=workload, config=config), MagicMock(keys={"1": 1, "2": 2})
+        plan, recorder = (
+            SimpleNamespace(workload=workload, config=config, setup=Setup()),
+            MagicMock(keys={"1": 1, "2": 2}),
+        )
         recorder.outcomes, recorder.scripted = parts.outcomes, parts.scripted
         recorder.live.timeline().__enter__().faults = {
             name: SimpleNamespace(

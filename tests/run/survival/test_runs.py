@@ -11,7 +11,7 @@ from capsize.cluster.systems.raft import ReferenceRaft
 from capsize.config import RunConfig
 from capsize.history.operation import Invocation, Reply, freeze
 from capsize.run.plan.planner import plan_run
-from capsize.run.runner import run
+from capsize.run.runner import FIRST_FOLDER, run
 from capsize.run.survival.postponed_upgrade import with_upgrade_postponed
 from capsize.spec import Spec, command, query
 
@@ -36,17 +36,33 @@ class Booth(ReferenceRaft):
             def invoke(self, op):
                 if op.f == "buy":
                     return inner.invoke(Invocation("incr", op.key, 1))
-                return Reply(freeze({"sold": system.shown(node, inner.invoke(Invocation("get", op.key)).result or 0)}))
+                return Reply(
+                    freeze({"sold": system.shown(node, op.key, inner.invoke(Invocation("get", op.key)).result or 0)})
+                )
 
         return Buyer()
 
-    def shown(self, node, sold):
+    def shown(self, node, key, sold):
         return sold
 
 
 class Miscounts(Booth):
-    def shown(self, node, sold):
+    def shown(self, node, key, sold):
         return 2 * sold if node.name == "n2" else sold
+
+
+class LosesFirstObject(Booth):
+    """No clone shows this bug."""
+
+    starts = 0
+
+    def command(self, node):
+        self.starts += node.name == "n1" and self.starts > 0
+        return super().command(node)
+
+    def shown(self, node, key, sold):
+        self.starts = self.starts or 1
+        return 0 if key == 0 and self.starts > 1 else sold
 
 
 def config(system="Booth", **more):
@@ -72,6 +88,16 @@ def test_nodes_that_differ_are_reported_from_the_stored_files_without_the_class(
     assert (anomaly.name, anomaly.details["fields"], anomaly.facts.nodes) == ("state-diverged", ["count.sold"], ("n2",))
     for name in ("issue.md", "report.html"):
         assert "sold in count()" in (finished.folder / name).read_text()
+
+
+@pytest.mark.slow
+@pytest.mark.realtime
+def test_a_change_that_no_clone_repeats_is_proved_on_a_second_cluster(tmp_path, monkeypatch):
+    monkeypatch.setattr("capsize.checker.survival.control.PERIODIC_S", 1.0)
+    finished = run(config("LosesFirstObject", skip_faults="snapshot,transfer-leader", rate=30.0), tmp_path)
+    expect_verdict(finished.verdict.valid, False, finished.verdict.axes)
+    assert [anomaly.name for anomaly in check_stored_run(finished.folder).anomalies] == ["state-changed"]
+    assert check_stored_run(finished.folder / FIRST_FOLDER).valid == "unknown"
 
 
 @pytest.mark.parametrize(("workload", "upgrades"), [(f"{__name__}:Tickets", 1), ("register", 3)])

@@ -3,7 +3,7 @@
 import random
 
 import pytest
-from replicas import NODES, run
+from replicas import NODES, run, run_to_the_end
 
 from capsize.analysis.ignoring import Ignored
 from capsize.checker.survival.verdict import check_survival
@@ -704,7 +704,7 @@ BUGS |= {
 @pytest.mark.parametrize("case", BUGS)
 def test_a_bug_is_reported_with_its_field_and_step(case, tmp_path):
     spec, server, name, step, fields, nodes = BUGS[case]
-    finished = run(spec, server, tmp_path)
+    finished = run_to_the_end(spec, server, tmp_path)
     verdict = finished.verdict()
     assert verdict.valid is False
     (anomaly,) = verdict.anomalies
@@ -985,27 +985,42 @@ def test_the_advised_declaration_settles_a_stored_run(server, options, valid, tm
 
 
 class CleansUp(Counter):
-    """Once a minute, it drops all jobs."""
+    """It drops all jobs from time to time."""
 
-    first_s = 0.0
+    first_s, period_s = 0.0, 60
 
     def show(self):
-        last_s = self.now - (self.now - self.first_s) % 60
+        last_s = self.now - (self.now - self.first_s) % self.period_s
         return {"total": self.total, "jobs": [job for job in self.jobs if job["at"] > last_s]}
 
 
 @pytest.mark.parametrize("first_s", range(3, 12, 2))
-def test_a_periodic_task_that_meets_a_step_is_no_bug(first_s, tmp_path):
-    assert run(Open, variant(CleansUp, first_s=first_s), tmp_path).verdict().valid is not False
+@pytest.mark.parametrize(("spec", "period_s"), [(Open, 15), (Open, 60), (Open, 3600), (one_state(Open), 3600)])
+def test_a_periodic_task_that_meets_a_step_is_no_bug(spec, period_s, first_s, tmp_path):
+    server = variant(CleansUp, first_s=first_s, period_s=period_s)
+    assert run_to_the_end(spec, server, tmp_path).verdict().valid is not False
 
 
-def test_a_loss_that_the_clone_does_not_repeat_is_still_a_bug(tmp_path):
+def test_a_restart_that_ends_leases_is_a_bug_although_they_would_soon_have_expired(tmp_path):
+    server = variant(Forgets, show=lambda s: {"jobs": [job for job in s.jobs if s.now < job["at"] + 25]})
+    assert [each.name for each in run(Open, server, tmp_path).verdict().anomalies] == [CHANGED]
+
+
+def test_a_loss_that_the_clone_does_not_repeat_is_a_bug_if_a_second_cluster_does(tmp_path):
     def restarted(self):
         self.total *= any(job["at"] > 2 for job in self.jobs)
 
-    finished = run(Open, variant(Counter, restarted=restarted), tmp_path)
-    assert finished.steps()[-3:] == ["control", "restart", "control"]
-    assert [each.name for each in finished.verdict().anomalies] == [CHANGED]
+    def play(name, server, **more):
+        (tmp_path / name).mkdir()
+        return run(Open, server, tmp_path / name, **more)
+
+    first = play("first", variant(Counter, restarted=restarted))
+    assert (first.steps()[-4:-1], first.verdict().valid) == (["control", "restart", "control"], "unknown")
+    changed_once = first.verdict().figures["survival"]["changed_once"]
+    again = play("again", variant(Counter, restarted=restarted), changed_once=changed_once).verdict()
+    assert [each.name for each in again.anomalies] == [CHANGED]
+    sound = play("sound", Counter, changed_once=changed_once).verdict()
+    assert (sound.valid, "show.total changed on the first cluster" in str(sound.axes)) == ("unknown", True)
 
 
 class Notes(Spec):
