@@ -9,14 +9,12 @@ import subprocess
 import sys
 import time
 from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import closing
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 from capsize.hunt.session import Hunt
 from capsize.hunt.supply import Limits, run_hunt
-from capsize.suite.batches import Groups, group_size
 from capsize.suite.testbeds.simulated import simulated_testbed
 from capsize.suite.trial import TrialResult
 
@@ -59,6 +57,5 @@ def busy_share(folder: Path, workers: int, seconds: float = 30.0) -> float:
     testbed = simulated_testbed("raft", nodes=5)  # without scripts, which are played once before a hunt begins
     with ThreadPoolExecutor(workers) as pool:
         stand_ins, end = StandIns(pool, 2 * workers), time.monotonic() + seconds
-        with closing(Groups(stand_ins, max_size=group_size("raft"))) as groups:
-            run_hunt(Hunt(folder, testbed, seed=1, asked={}), Limits(seconds), groups)
+        run_hunt(Hunt(folder, testbed, seed=1, asked={}), Limits(seconds), stand_ins)
     return sum(min(stop, end) - start for start, stop in stand_ins.spans if start < end) / (workers * seconds)

@@ -8,8 +8,7 @@ timing needs. They always come in the same order, so the same driver always gets
 from __future__ import annotations
 
 from collections.abc import Generator, Iterator
-from contextlib import closing
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from itertools import count, islice
 
 from capsize.finding.outcome import are_related
@@ -17,11 +16,11 @@ from capsize.finding.rate import MAX_TRIES, Tally
 from capsize.finding.reproducer import SimulatedReproducer
 from capsize.seed import stream
 from capsize.simulator.scripts.single_faults import single_faults
-from capsize.suite.batches import GroupTask
+from capsize.suite.in_order import in_groups
 from capsize.suite.testbeds.scripts import played
 from capsize.suite.testbeds.simulated import SimulatedCore
 from capsize.suite.trial import ScriptTrial, Trial, TrialResult
-from capsize.suite.workers import Workers, in_order
+from capsize.suite.workers import Workers
 
 GROUP_SIZE = 8
 """This many runs share a driver."""
@@ -74,10 +73,7 @@ def run_fresh_seeds(
 ) -> Generator[TrialResult, None, None]:
     """Yield the results of `fresh_trials` in order. Raises EndedEarly after a signal."""
     trials = islice(fresh_trials(reproducer, testbed, start), MAX_TRIES - start)
-    groups = iter(lambda: list(islice(trials, GROUP_SIZE)), list[Trial]())
-    with closing(in_order(workers, GroupTask(testbed), groups)) as finished:
-        for _, future in finished:
-            yield from future.result()
+    return in_groups(testbed.execute_all, trials, GROUP_SIZE, workers, waits=True)
 
 
 def tally_of_result(anomaly: str, result: TrialResult) -> Tally:
@@ -85,16 +81,8 @@ def tally_of_result(anomaly: str, result: TrialResult) -> Tally:
     return Tally(int(any(are_related(anomaly, name) for name in result.names)), 1)
 
 
-@dataclass(frozen=True, slots=True)
-class MeasureTask:
-    """A worker's task: run one group of fresh seeds, from the one with the number `start`."""
-
-    testbed: SimulatedCore
-    anomaly: str
-    start: int
-
-    def execute(self, unshrunk: Trial, /) -> Tally:
-        """Return how often the anomaly reproduced."""
-        trials = fresh_trials(SimulatedReproducer(unshrunk, unshrunk=unshrunk), self.testbed, self.start)
-        results = self.testbed.execute_all(list(islice(trials, GROUP_SIZE)))
-        return sum((tally_of_result(self.anomaly, result) for result in results), Tally())
+def measure_group(testbed: SimulatedCore, anomaly: str, start: int, unshrunk: Trial) -> Tally:
+    """Return how often the anomaly reproduces in one group of fresh seeds, from the one with the number `start`."""
+    trials = fresh_trials(SimulatedReproducer(unshrunk, unshrunk=unshrunk), testbed, start)
+    results = testbed.execute_all(list(islice(trials, GROUP_SIZE)))
+    return sum((tally_of_result(anomaly, result) for result in results), Tally())

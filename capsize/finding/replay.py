@@ -24,7 +24,7 @@ from capsize.history import store
 from capsize.history.cluster.crash_points import KnownPoints
 from capsize.history.cluster.stored_timeline import read_timeline
 from capsize.run.interrupts import EndedEarly, Interruption
-from capsize.suite.in_order import play_in_order
+from capsize.suite.in_order import in_order
 from capsize.suite.testbeds.simulated import close_drivers
 from capsize.suite.trial import TrialResult
 from capsize.suite.workers import Workers
@@ -194,7 +194,7 @@ def repeat(
     *,
     guilty: Collection[str] = (),
 ) -> None:
-    """Hand the outcomes of runs on real nodes to `take`, by the rules of `play_in_order`.
+    """Hand the outcomes of runs on real nodes to `take`, by the rules of `in_order`, until it returns True.
 
     `reproducers` may differ from the finding's own in their faults and their length. Any failure of a
     `guilty` scenario counts as the finding's bug.
@@ -203,9 +203,8 @@ def repeat(
     assert isinstance(reproducer, RealReproducer)
     testbed = replace(reproducer.testbed(root, name), returns_cut_runs=True)
     trials = (replace(each.trial, options={"time_limit_s": each.config.time_limit_s}) for each in reproducers)
-
-    def take_result(result: TrialResult) -> bool:
-        outcome = observe(finding.anomaly, result, root / name, symptoms=finding.symptoms, guilty=guilty)
-        return take(weigh(outcome, finding))
-
-    play_in_order(testbed, trials, take_result, workers, interruption)
+    with contextlib.closing(in_order(testbed, trials, workers, interruption)) as results:
+        for result in results:
+            outcome = observe(finding.anomaly, result, root / name, symptoms=finding.symptoms, guilty=guilty)
+            if take(weigh(outcome, finding)):
+                return

@@ -13,15 +13,17 @@ import json
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cached_property, partial
+from itertools import islice
+from typing import Any
 
 from capsize.analysis.coverage_point import CoveragePoint, point_of_count
 from capsize.seed import stream
-from capsize.suite.batches import RunsGroups
 from capsize.suite.testbeds.library import BATCH_SIZE, LIBRARY_SHARE, WithLibrary
+from capsize.suite.testbeds.simulated import SimulatedCore
 from capsize.suite.testbeds.testbed import Testbed
 from capsize.suite.trial import LibraryTrial, Trial, TrialResult
-from capsize.suite.workers import Task
+from capsize.suite.workers import Call, Task
 
 GENERATION_SIZE = 32
 FIRST_TRIALS = 16
@@ -37,25 +39,17 @@ def as_stored(trial: Trial) -> Trial:
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class NewTrial:
-    """A job that runs the trial at this position of the hunt."""
+class NewTrials:
+    """A job that runs the trials at these positions of the hunt: one on real nodes, or a list on the simulator."""
 
-    task: Task[Trial, TrialResult]
-    given: Trial
-    position: int
+    task: Task[Any, Any]
+    given: Trial | list[Trial]
+    positions: Sequence[int]
 
 
-@dataclass(frozen=True, slots=True)
-class _AsStored:
-    """The task for simulated trials. It leaves `as_stored` to the workers: one process cannot do that for dozens."""
-
-    testbed: RunsGroups
-
-    def execute(self, trial: Trial, /) -> TrialResult:
-        return self.execute_all([trial])[0]
-
-    def execute_all(self, trials: Sequence[Trial]) -> list[TrialResult]:
-        return self.testbed.execute_all(list(map(as_stored, trials)))
+def _simulate_as_stored(testbed: SimulatedCore, trials: Sequence[Trial]) -> list[TrialResult]:
+    """The workers call `as_stored`: one process cannot do that for dozens."""
+    return testbed.execute_all(list(map(as_stored, trials)))
 
 
 class Search:
@@ -69,12 +63,13 @@ class Search:
         self.situations = Counter[CoveragePoint]()
         """Every situation seen so far, with the number of trials that were in it."""
 
-    def job(self, position: int, choose: Choose | None = None) -> NewTrial:
-        """Return the job that runs `trial(…)`."""
-        trial = self.trial(position, choose)
-        if isinstance(self.testbed, RunsGroups):
-            return NewTrial(_AsStored(self.testbed), trial, position)
-        return NewTrial(self.testbed.testbed_for(trial), as_stored(trial), position)
+    def job(self, positions: Iterator[int], choose: Choose | None = None) -> NewTrials:
+        """Return the job that runs the trial at the next position; on the simulator, a group of them."""
+        if isinstance(self.testbed, SimulatedCore):
+            group = list(islice(positions, self.testbed.group_size))
+            return NewTrials(Call(partial(_simulate_as_stored, self.testbed)), list(map(self.trial, group)), group)
+        trial = self.trial(position := next(positions), choose)
+        return NewTrials(self.testbed.testbed_for(trial), as_stored(trial), [position])
 
     def trial(self, position: int, choose: Choose | None = None) -> Trial:
         """Return the trial at a position, counted from 0. `choose` replaces the testbed's random choice."""

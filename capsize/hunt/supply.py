@@ -20,13 +20,13 @@ from typing import Any
 from capsize.errors import CapsizeError, StoreError, in_words
 from capsize.finding.time_limit import TIME_LIMIT, time_limit
 from capsize.hunt.failures import Failures
-from capsize.hunt.search import GENERATION_SIZE, NewTrial
+from capsize.hunt.search import GENERATION_SIZE, NewTrials
 from capsize.hunt.session import Hunt
 from capsize.hunt.triage import Repetition
 from capsize.run.interrupts import EndedEarly, Interruption
 from capsize.suite.loop import play
 from capsize.suite.parallel_note import PARALLEL_NOTE, may_have_shared
-from capsize.suite.trial import TrialResult
+from capsize.suite.trial import Trial, TrialResult
 from capsize.suite.workers import InProcess, Workers
 from capsize.text.formatting import count
 
@@ -41,7 +41,7 @@ SAVE_EVERY_S = 1.0
 """Minimum time between two writes of hunt.json, except at the end of a generation."""
 TIME_IS_OVER = "time limit reached"
 
-Job = NewTrial | Repetition
+Job = NewTrials | Repetition
 
 
 @dataclass(frozen=True, slots=True)
@@ -127,10 +127,11 @@ class _Supply:
                 return repetition
         choose = None
         if hunt.focus is not None:
-            trials = [job.given for job in running if isinstance(job, NewTrial)]
+            trials = [job.given for job in running if isinstance(job, NewTrials) and isinstance(job.given, Trial)]
             choose = partial(hunt.focus.choose, hunt_seed=hunt.state.seed, tried=hunt.state.tried, running=trials)
-        job = hunt.search.job(next(self._positions), choose)
-        self._started += 1
+        left = None if self._limits.runs is None else self._limits.runs - self._started
+        job = hunt.search.job(itertools.islice(self._positions, left), choose)
+        self._started += len(job.positions)
         return job
 
     def finish(self, job: Job, future: Future[Any]) -> None:
@@ -142,14 +143,13 @@ class _Supply:
             if result is not None or not self._interruption.by:
                 job.record(result)
         elif result is None:
-            self._started -= 1
+            self._started -= len(job.positions)
             if not self._interruption.by:
-                self._waiting[job.position] = None
-        elif result.exact:
-            self._waiting[job.position] = result
+                self._waiting |= dict.fromkeys(job.positions)
         else:
-            hunt.record({job.position: result})
-            self._waiting[job.position] = None
+            results = dict(zip(job.positions, result if isinstance(job.given, list) else [result], strict=True))
+            hunt.record({position: each for position, each in results.items() if not each.exact})
+            self._waiting |= {position: each if each.exact else None for position, each in results.items()}
         if any(may_have_shared(new.run(new.first), len(self._started_s) + 1) for new in hunt.findings[known:]):
             hunt.log(PARALLEL_NOTE)
 
@@ -224,7 +224,8 @@ class _Supply:
             return
         if reason is not None:
             new = sum(each.open and not each.confirmed.tries and not each.gone for each in hunt.findings)
-            parts = [count(len(running), "run")] if running else []
+            runs = sum(len(job.positions) if isinstance(job, NewTrials) else 1 for job in running)
+            parts = [count(runs, "run")] if runs else []
             if new and not self._interruption.by:
                 parts.append(f"one repetition of {count(new, 'new finding')}")
             notice = f"{reason}; finishing {' and '.join(parts)}" if parts else None

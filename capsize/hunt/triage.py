@@ -11,7 +11,7 @@ from typing import Any
 
 from capsize.finding.file import Finding
 from capsize.finding.fix_check import check_fix
-from capsize.finding.fresh_seeds import MeasureTask
+from capsize.finding.fresh_seeds import measure_group
 from capsize.finding.rate import ENOUGH_FAILURES, Tally
 from capsize.finding.reproducer import RealReproducer, SimulatedReproducer
 from capsize.finding.shrink import tries
@@ -25,10 +25,10 @@ from capsize.hunt.state import HuntState
 from capsize.run.interrupts import EndedEarly
 from capsize.suite.candidate import Candidate
 from capsize.suite.testbeds.fingerprint import has_other_driver, why_gone
-from capsize.suite.testbeds.simulated import ShrinkTask, SimulatedCore
+from capsize.suite.testbeds.simulated import SimulatedCore
 from capsize.suite.testbeds.testbed import Testbed
 from capsize.suite.trial import Trial, TrialResult
-from capsize.suite.workers import Task
+from capsize.suite.workers import Call, Task
 
 SEARCH_S, SEARCH_RUNS = 600.0, 30
 """The tries of a finding get this time, or that of this many runs if the system is slow."""
@@ -140,7 +140,7 @@ class Triage:
                 continue
             if (testbed := self._simulator_of(hunted)) is not None:
                 self._log(f"confirm   {hunted.name}: repeating it with fewer faults, messages and requests")
-                task = ShrinkTask(testbed, hunted.first.alarms[0])
+                task = Call(partial(testbed.shrink, name=hunted.first.alarms[0]))
                 return Repetition(task, hunted.first.trial, hunted, partial(self._record_smallest, hunted, testbed))
             if (job := self._next_try(hunted)) is not None:
                 return Repetition(job.task, job.given, hunted, partial(self._record_try, hunted, job))
@@ -151,7 +151,7 @@ class Triage:
             is_rough = rate.came_back < ENOUGH_FAILURES and rate.tries < MAX_FRESH_SEEDS
             has_the_bug = hunted.confirmed.came_back and not hunted.gone and hunted not in self._of_other_driver
             if testbed is not None and is_rough and has_the_bug:
-                measure = MeasureTask(testbed, hunted.name, rate.tries)
+                measure = Call(partial(measure_group, testbed, hunted.name, rate.tries))
                 return Repetition(measure, hunted.first.trial, hunted, partial(self._record_fresh_seeds, hunted))
         return None
 

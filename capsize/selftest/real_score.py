@@ -1,6 +1,6 @@
 """Count the mutants that short runs on real nodes catch.
 
-A profile is a workload, faults, a cluster size and settings. An attempt is an ordinary run:
+A profile is the config of a run: a workload, faults, a cluster size and settings. An attempt is an ordinary run:
 `capsize run --system raft --opt mutant=…`. Every mutant, the clean core and the harmless controls go through the same
 profiles in the same order. No profile is made for one mutant, and the checkers do not know the mutant. Attempts at a
 mutant end when it is caught or its minutes are used up. Mutants take turns, so there is a score at any moment. Every
@@ -13,9 +13,8 @@ import itertools
 import json
 import shutil
 import time
-from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass, field, replace
+from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -24,88 +23,57 @@ from capsize.errors import CapsizeError, StoreError
 from capsize.history.store import store_errors
 from capsize.hunt.finding import TIMING_ANOMALIES
 from capsize.run.interrupts import EndedEarly, interruptible
-from capsize.run.plan.planner import ClusterFactory, create_cluster
-from capsize.run.runner import Finished, run
+from capsize.run.runner import run
+from capsize.selftest.simulated_score import CLEAN
+from capsize.suite.in_order import in_order
 from capsize.suite.testbeds.alarms import anomaly_names
-from capsize.suite.workers import InProcess, Workers, in_order
+from capsize.suite.workers import InProcess, Workers
 
-CLEAN = "(clean)"
 SLOW_TIMERS = {"election_timeout_ms": "300-600", "heartbeat_ms": "50"}
 FAST_TIMERS = {"election_timeout_ms": "150-300", "heartbeat_ms": "30"}
 PLAIN_RAFT = {"pre_vote": "off", "protect_leader": "off", "check_quorum": "off"}
 """Raft as in the paper, without the thesis's extensions: candidates disturb leaders, and old leaders stay."""
 
 
-@dataclass(frozen=True, slots=True)
-class Profile:
-    """The common settings of one kind of run."""
-
-    name: str
-    nodes: int
-    faults: tuple[str, ...]
-    options: Mapping[str, str] = field(default_factory=dict[str, str])
-    workload: str = "kv"
-    time_limit_s: float = 10.0
-    rate: float = 250.0
-    concurrency: int = 2
-    timeout_s: float = 1.5
-    """Client timeout. A short one leaves more time for reads while writes are blocked."""
-    disk: str = "auto"
-    then: Mapping[str, str] = field(default_factory=dict[str, str])
-    """The options after an upgrade."""
-
-    def config(self, mutant: str, seed: int, backend: str) -> RunConfig:
-        """Return the config of a run with a mutant, or with the clean core."""
-        chosen = {} if mutant == CLEAN else {"mutant": mutant}
-        return RunConfig(
-            seed=seed,
-            system="raft",
-            workload=self.workload,
-            faults=self.faults,
-            time_limit_s=self.time_limit_s,
-            nodes=self.nodes,
-            concurrency=self.concurrency,
-            rate=self.rate,
-            backend=backend,
-            name=f"mutants-{self.name}",
-            options={**FAST_TIMERS, **self.options, **chosen},
-            timeout_s=self.timeout_s,
-            recovery_timeout_s=15.0,
-            disk=self.disk,
-            then=self.then,
-        )
+def profile(
+    name: str, nodes: int, faults: tuple[str, ...], options: Mapping[str, str] | None = None, **settings: Any
+) -> RunConfig:
+    """Return the config of one kind of run. A short `timeout_s` leaves more time for reads while writes are blocked."""
+    usual = {"workload": "kv", "time_limit_s": 10.0, "rate": 250.0, "concurrency": 2, "timeout_s": 1.5}
+    config = RunConfig(seed=0, system="raft", name=name, nodes=nodes, faults=faults, recovery_timeout_s=15.0)
+    return replace(config, options={**FAST_TIMERS, **(options or {})}, **usual | settings)
 
 
 PROFILES = (
-    Profile("kills", 5, ("kill", "partition"), {"retries": "1", "snapshot_every": "0"}),
-    Profile("snapshots", 3, ("isolate-leader", "kill", "one-way"),
+    profile("kills", 5, ("kill", "partition"), {"retries": "1", "snapshot_every": "0"}),
+    profile("snapshots", 3, ("isolate-leader", "kill", "one-way"),
          {"snapshot_every": "15", "append_max": "3", "retries": "2"}, rate=400.0, concurrency=4),
-    Profile("reads", 5, ("isolate-leader", "pause-process", "bridge"),
+    profile("reads", 5, ("isolate-leader", "pause-process", "bridge"),
          {**PLAIN_RAFT, "apply_delay_ms": "15"}, workload="register", timeout_s=0.3),
-    Profile("even", 4, ("halves", "ring", "power-loss"), {**PLAIN_RAFT, **SLOW_TIMERS, "snapshot_every": "40"}),
-    Profile("disks", 3, ("dead-disk", "power-loss"), {"disk_stall_ms": "0", "append_max": "3"}),
-    Profile("torn", 3, ("torn-tail", "kill-all"), {"snapshot_every": "0"}),
-    Profile("handovers", 5, ("transfer-leader", "pause-process", "rolling-restart"), {"snapshot_every": "20"}),
-    Profile("members", 5, ("remove-member", "wipe-rejoin", "isolate-leader", "transfer-leader"),
+    profile("even", 4, ("halves", "ring", "power-loss"), {**PLAIN_RAFT, **SLOW_TIMERS, "snapshot_every": "40"}),
+    profile("disks", 3, ("dead-disk", "power-loss"), {"disk_stall_ms": "0", "append_max": "3"}),
+    profile("torn", 3, ("torn-tail", "kill-all"), {"snapshot_every": "0"}),
+    profile("handovers", 5, ("transfer-leader", "pause-process", "rolling-restart"), {"snapshot_every": "20"}),
+    profile("members", 5, ("remove-member", "wipe-rejoin", "isolate-leader", "transfer-leader"),
          {"check_quorum": "off", "snapshot_every": "60"}),
-    Profile("flips", 5, ("bit-flip", "kill-leader"), {"snapshot_every": "0"}),
-    Profile("tails", 5, ("isolate-leader", "halves", "one-way"),
+    profile("flips", 5, ("bit-flip", "kill-leader"), {"snapshot_every": "0"}),
+    profile("tails", 5, ("isolate-leader", "halves", "one-way"),
          {**PLAIN_RAFT, "append_max": "1", "snapshot_every": "25"}, rate=200.0),
-    Profile("weather", 5, ("isolate-leader", "halves", "kill-leader"),
+    profile("weather", 5, ("isolate-leader", "halves", "kill-leader"),
          {**PLAIN_RAFT, **SLOW_TIMERS, "weather": "rough", "append_max": "1", "snapshot_every": "0"}),
-    Profile("power", 3, ("power-loss", "slow-disk", "isolate-leader"),
+    profile("power", 3, ("power-loss", "slow-disk", "isolate-leader"),
          {"check_quorum": "off", "parallel_append": "on", "snapshot_every": "0"}),
-    Profile("crashes", 5, ("crash-in-write", "crash-before-reply", "crash-after-append"),
+    profile("crashes", 5, ("crash-in-write", "crash-before-reply", "crash-after-append"),
          {"retries": "2", "snapshot_every": "30"}),
-    Profile("transactions", 5, ("isolate-leader", "kill-leader"), {"snapshot_every": "20"}, workload="txn-append"),
-    Profile("leases", 5, ("isolate-leader", "pause-process", "halves"),
+    profile("transactions", 5, ("isolate-leader", "kill-leader"), {"snapshot_every": "20"}, workload="txn-append"),
+    profile("leases", 5, ("isolate-leader", "pause-process", "halves"),
          {"lease_reads": "on", "check_quorum": "off", "pre_vote": "off"}, workload="register", timeout_s=0.5),
-    Profile("patience", 5, ("flapping", "isolate-leader", "crash-loop"),
+    profile("patience", 5, ("flapping", "isolate-leader", "crash-loop"),
          {"check_quorum": "off", "own_settings": "n2:snapshot_every=10", "snapshot_every": "0"}, timeout_s=6.0),
-    Profile("folders", 3, ("power-loss:directories", "power-loss:reordered"), {"snapshot_every": "20"}, disk="fuse"),
-    Profile("upgrades", 3, ("upgrade", "downgrade", "kill"), {"snapshot_every": "100"}, then={"disk_format": "2"}),
-    Profile("recoveries", 3, ("recover-quorum",), {"snapshot_every": "0"}),
-    Profile("restores", 3, ("restore",), {"snapshot_every": "100"}),
+    profile("folders", 3, ("power-loss:directories", "power-loss:reordered"), {"snapshot_every": "20"}, disk="fuse"),
+    profile("upgrades", 3, ("upgrade", "downgrade", "kill"), {"snapshot_every": "100"}, then={"disk_format": "2"}),
+    profile("recoveries", 3, ("recover-quorum",), {"snapshot_every": "0"}),
+    profile("restores", 3, ("restore",), {"snapshot_every": "100"}),
 )  # fmt: skip
 
 
@@ -164,9 +132,8 @@ def score_on_nodes(
     minutes: float = 10.0,
     rounds: int = 1,
     seed: int = 1,
-    profiles: Sequence[Profile] = PROFILES,
+    profiles: Sequence[RunConfig] = PROFILES,
     provenance: Mapping[str, str] | None = None,
-    open_backend: ClusterFactory = create_cluster,
     workers: Workers | None = None,
     on_attempt: Callable[[Attempt], None] = lambda attempt: None,
 ) -> list[RealScore]:
@@ -178,26 +145,23 @@ def score_on_nodes(
     known = {name: [attempt for attempt in read_record(record) if attempt.name == name] for name in names}
     scores = {name: RealScore(name, tuple(attempts)) for name, attempts in known.items()}
 
-    def pending(round_: int, profile: Profile) -> Iterator[str]:
+    def pending(round_: int, kind: RunConfig) -> Iterator[str]:
         for name, so_far in scores.items():
-            made = [attempt for attempt in so_far.attempts if attempt.profile == profile.name and not attempt.error]
-            if not (interruption.is_set() or so_far.caught or so_far.seconds >= minutes * 60 or len(made) > round_):
+            made = [attempt for attempt in so_far.attempts if attempt.profile == kind.name and not attempt.error]
+            if not (so_far.caught or so_far.seconds >= minutes * 60 or len(made) > round_):
                 yield name
 
     with interruptible() as interruption:
         interruption.gentle = True
-        for round_, profile in itertools.product(range(rounds), profiles):
-            task = AttemptTask(store, profile, seed + round_, backend, open_backend, provenance or {})
-            for name, future in in_order(workers or InProcess(), task, pending(round_, profile)):
-                attempt = future.result()
+        for round_, kind in itertools.product(range(rounds), profiles):
+            task = AttemptTask(store, replace(kind, seed=seed + round_, backend=backend), provenance or {})
+            for attempt in in_order(task, pending(round_, kind), workers or InProcess(), interruption):
                 attempt = replace(attempt, folder=attempt.folder and str(store / attempt.folder))
-                scores[name] = RealScore(name, (*scores[name].attempts, attempt))
+                scores[attempt.name] = RealScore(attempt.name, (*scores[attempt.name].attempts, attempt))
                 if record is not None:
                     with store_errors(record, "add to the record"), record.open("a", encoding="utf-8") as file:
                         file.write(json.dumps(attempt.to_json()) + "\n")
                 on_attempt(attempt)
-        if interruption.is_set():
-            raise EndedEarly(f"interrupted by {interruption.by}; the record has all finished attempts")
     return list(scores.values())
 
 
@@ -206,10 +170,7 @@ class AttemptTask:
     """The task of one attempt at a mutant."""
 
     root: Path
-    profile: Profile
-    seed: int
-    backend: str
-    open_backend: ClusterFactory
+    profile: RunConfig
     provenance: Mapping[str, str]
 
     def execute(self, name: str) -> Attempt:
@@ -221,37 +182,23 @@ class AttemptTask:
         return replace(again, seconds=round(first.seconds + again.seconds, 1))
 
     def _attempt(self, name: str) -> Attempt:
-        config = self.profile.config(name, self.seed, self.backend)
-        began = time.monotonic()
-        finished: Finished | None = None
-        checks: tuple[str, ...] = ()
-        error = ""
+        kind, began = self.profile, time.monotonic()
+        options = kind.options if name == CLEAN else {**kind.options, "mutant": name}
+        config = replace(kind, name=f"mutants-{kind.name}", options=options)
+        attempt = Attempt(name, kind.name, kind.seed, kind.backend, (), "error", 0.0, **self.provenance)
         try:
-            finished = run(config, self.root, argv=(config.command(),), open_backend=self.open_backend)
-            checks = anomaly_names(finished.verdict)
+            finished = run(config, self.root, argv=(config.command(),))
         except EndedEarly:
             raise
         except CapsizeError as problem:
-            error = str(problem)
-        if finished is not None and finished.interrupted:
+            return replace(attempt, seconds=round(time.monotonic() - began, 1), error=str(problem))
+        if finished.interrupted:
             raise EndedEarly(f"interrupted by {finished.interrupted}; the record has all finished attempts")
-        folder = "" if finished is None else finished.folder.relative_to(self.root).as_posix()
-        if finished is not None and not checks:
+        if checks := anomaly_names(finished.verdict):
+            attempt = replace(attempt, checks=checks, folder=finished.folder.relative_to(self.root).as_posix())
+        else:
             shutil.rmtree(finished.folder, ignore_errors=True)
-            folder = ""
-        return Attempt(
-            name,
-            self.profile.name,
-            self.seed,
-            self.backend,
-            checks,
-            "error" if finished is None else finished.verdict.valid,
-            round(time.monotonic() - began, 1),
-            self.provenance.get("commit", ""),
-            self.provenance.get("date", ""),
-            folder,
-            error,
-        )
+        return replace(attempt, valid=finished.verdict.valid, seconds=round(time.monotonic() - began, 1))
 
 
 def read_record(path: Path | None) -> list[Attempt]:
@@ -267,8 +214,3 @@ def read_record(path: Path | None) -> list[Attempt]:
         except (ValueError, KeyError, TypeError) as error:
             raise StoreError(f"{path}:{number}: not an attempt at a mutant: {error}") from error
     return attempts
-
-
-def by_profile(scores: Sequence[RealScore]) -> Counter[str]:
-    """Return how many mutants each profile caught."""
-    return Counter(score.caught.profile for score in scores if score.caught is not None)

@@ -7,20 +7,22 @@ from __future__ import annotations
 
 import time
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Any
 
 from capsize.checker.liveness.stall import STALLS
 from capsize.raft import mutants
-from capsize.simulator.scripts.parser import all_scripts, named_script
+from capsize.simulator.drivers.reference import WORD
+from capsize.simulator.scripts.parser import named_script
+from capsize.suite.in_order import in_order
 from capsize.suite.testbeds.scripts import plain_trials
 from capsize.suite.testbeds.simulated import simulated_testbed
-from capsize.suite.workers import InProcess, Workers, in_order
+from capsize.suite.workers import Call, Workers
 
 CLEAN = "(clean)"
-REFERENCE = "raft"
-"""The core that stands for the reference Raft."""
+MAX_SCRIPTS = 2
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,91 +76,38 @@ class SimulatedScore:
             "seconds": round(self.seconds, 2),
         }
 
-    @classmethod
-    def from_json(cls, data: Mapping[str, Any]) -> SimulatedScore:
-        """Return the score that `to_json` wrote."""
-        directed = {name: tuple(alarms) for name, alarms in data["directed"].items()}
-        return cls(
-            data["name"],
-            data["deviation"],
-            data["control"],
-            data["runs"],
-            data["caught"],
-            dict(data["checks"]),
-            data["first_seed"],
-            data["first_s"],
-            directed,
-            data["seconds"],
-        )
-
 
 def score_mutant(name: str, seeds: Iterable[int], scripts: Sequence[str]) -> SimulatedScore:
     """Run one mutant, or the clean core, through scripts as they are, and through random runs."""
     began = time.perf_counter()
     names = [] if name == CLEAN else [name]
     chosen = mutants.find(names)
-    testbed = simulated_testbed(REFERENCE, fixed={"mutant": ",".join(names)})
+    testbed = simulated_testbed(WORD, fixed={"mutant": ",".join(names)})
     directed: dict[str, tuple[str, ...]] = {}
     for script in scripts:
         results = testbed.execute_all(plain_trials(testbed, named_script(script, "--script")))
         if alarms := tuple(dict.fromkeys(alarm for result in results for alarm in result.alarms)):
             directed[script] = alarms
-    checks: Counter[str] = Counter()
-    runs = caught = 0
-    first_seed, first_s, computing = None, None, 0.0
-    for seed in seeds:
-        outcome = testbed.execute(testbed.generate(seed))
-        runs += 1
-        computing += outcome.seconds
-        if outcome.valid is False:
-            caught += 1
-            checks.update(outcome.alarms)
-            if first_seed is None:
-                first_seed, first_s = seed, round(computing, 2)
+    results = [testbed.execute(testbed.generate(seed)) for seed in seeds]
+    caught = [result for result in results if result.valid is False]
+    until_first = results[: results.index(caught[0]) + 1] if caught else []
     return SimulatedScore(
         name,
         chosen[0].deviation if chosen else "nothing",
         bool(chosen and chosen[0].control),
-        runs,
-        caught,
-        dict(checks.most_common()),
-        first_seed,
-        first_s,
+        len(results),
+        len(caught),
+        dict(Counter(alarm for result in caught for alarm in result.alarms).most_common()),
+        caught[0].trial.seed if caught else None,
+        round(sum(result.seconds for result in until_first), 2) if caught else None,
         directed,
         time.perf_counter() - began,
     )
 
 
-def score(
-    names: Sequence[str],
-    *,
-    runs: int,
-    first_seed: int = 0,
-    scripts: Sequence[str] | None = None,
-    workers: Workers | None = None,
-    on_score: Callable[[SimulatedScore], None] = lambda row: None,
-) -> list[SimulatedScore]:
-    """Return one score per mutant, the clean core first; `on_score` receives each as soon as it is done."""
-    played = list(all_scripts()) if scripts is None else list(scripts)
-    mutants.find(names)
-    rows: list[SimulatedScore] = []
-    task = ScoreTask(range(first_seed, first_seed + runs), tuple(played))
-    for _, future in in_order(workers or InProcess(), task, [CLEAN, *names]):
-        rows.append(future.result())
-        on_score(rows[-1])
-    return rows
-
-
-@dataclass(frozen=True, slots=True)
-class ScoreTask:
-    """The task of scoring one mutant, with the same seeds and scripts as all others."""
-
-    seeds: range
-    scripts: tuple[str, ...]
-
-    def execute(self, name: str) -> SimulatedScore:
-        """Return the score of one mutant."""
-        return score_mutant(name, self.seeds, self.scripts)
+def score(names: Sequence[str], seeds: range, scripts: Sequence[str], workers: Workers) -> Iterator[SimulatedScore]:
+    """Yield one score per mutant, the clean core first. All get the same seeds and scripts."""
+    return in_order(Call(partial(score_mutant, seeds=seeds, scripts=scripts)), [CLEAN, *names], workers)
 
 
 def all_names() -> list[str]:
@@ -167,14 +116,14 @@ def all_names() -> list[str]:
     return list(mutants.MUTANTS)
 
 
-def directed_words(directed: Mapping[str, tuple[str, ...]], *, limit: int = 2) -> str:
+def directed_words(directed: Mapping[str, tuple[str, ...]]) -> str:
     """Return the scripts that caught a mutant, with their checks; those with the fewest come first.
 
     >>> directed_words({"figure_8": ("I7", "I6")})
     'figure_8 (I7, I6)'
     """
     ranked = sorted(directed.items(), key=lambda item: len(item[1]))
-    shown = [f"{name} ({', '.join(alarms[:3])})" for name, alarms in ranked[:limit]]
-    if len(directed) > limit:
-        shown.append(f"{len(directed) - limit} more")
+    shown = [f"{name} ({', '.join(alarms[:3])})" for name, alarms in ranked[:MAX_SCRIPTS]]
+    if len(directed) > MAX_SCRIPTS:
+        shown.append(f"{len(directed) - MAX_SCRIPTS} more")
     return "; ".join(shown) or "–"

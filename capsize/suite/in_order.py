@@ -1,16 +1,18 @@
-"""A supply whose results count in the order of their starts. Otherwise short runs would be overcounted."""
+"""Results in the order in which their jobs began. Otherwise short runs would be overcounted."""
 
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterable
 from concurrent.futures import Future
-from dataclasses import dataclass, field
+from contextlib import closing
+from dataclasses import dataclass
+from itertools import islice
 from typing import Any, TypeVar
 
 from capsize.run.interrupts import EndedEarly, Interruption
-from capsize.suite.loop import play
-from capsize.suite.workers import Task, Workers
+from capsize.suite.loop import turns
+from capsize.suite.workers import Call, Task, Workers
 
 GIVEN = TypeVar("GIVEN")
 RESULT = TypeVar("RESULT")
@@ -23,46 +25,57 @@ class _Job:
     future: Future[Any] | None = None
 
 
-@dataclass(slots=True)
-class _InOrder:
-    jobs: Iterator[_Job]
-    take: Callable[[Any], bool]
-    started: deque[_Job] = field(default_factory=deque[_Job])
-    is_over: bool = False
-    error: BaseException | None = None
-
-    def next_job(self, running: Sequence[_Job]) -> _Job | None:
-        job = None if self.is_over else next(self.jobs, None)
-        if job is not None:
-            self.started.append(job)
-        return job
-
-    def finish(self, job: _Job, future: Future[Any]) -> None:
-        job.future = future
-        while not self.is_over and self.started and (first := self.started[0].future) is not None:
-            self.started.popleft()
-            self.error = first.exception()
-            self.is_over = self.error is not None or self.take(first.result())
-
-    def tick(self, running: Sequence[_Job]) -> None:
-        pass
-
-
-def play_in_order(
+def in_order(
     task: Task[GIVEN, RESULT],
     given: Iterable[GIVEN],
-    take: Callable[[RESULT], bool],
     workers: Workers,
-    interruption: Interruption,
-) -> None:
-    """Hand the result for each of `given` to `take`, until that returns True. Then wait for the jobs that still run.
+    interruption: Interruption | None = None,
+    *,
+    waits: bool = True,
+) -> Generator[RESULT, None, None]:
+    """Yield the result for each of `given`, or raise its error.
 
-    An input is taken from `given` only when its job can start. Raises the error of a job when its turn comes. After the
-    interruption, `take` gets the results of the jobs that have begun; if these are not enough, raises EndedEarly.
+    An input is taken from `given` only when its job can start. After the interruption, the results of the jobs that
+    have begun still come, and then EndedEarly is raised. Closing the generator waits for the jobs that run; without
+    `waits`, it first ends them, and all other work of these workers.
     """
-    supply = _InOrder((_Job(task, each) for each in given), take)
-    play(supply, workers, interruption)
-    if supply.error is not None:
-        raise supply.error
-    if interruption.by and not supply.is_over:
+    left, started, interruption = iter(given), deque[_Job](), interruption or Interruption()
+
+    def next_job(_running: object) -> _Job | None:
+        for each in left:
+            started.append(_Job(task, each))
+            return started[-1]
+        return None
+
+    def finish(job: _Job, future: Future[Any]) -> None:
+        job.future = future
+
+    loop = turns(next_job, finish, workers, interruption)
+    try:
+        for _ in loop:
+            while started and (future := started[0].future) is not None:
+                started.popleft()
+                yield future.result()
+    finally:
+        left = iter(())
+        if started and not waits:
+            workers.end("SIGTERM")
+        deque(loop, maxlen=0)
+    if interruption.by:
         raise EndedEarly(f"interrupted by {interruption.by}")
+
+
+def in_groups(
+    execute_all: Callable[[list[GIVEN]], list[RESULT]],
+    given: Iterable[GIVEN],
+    size: int,
+    workers: Workers,
+    *,
+    waits: bool,
+) -> Generator[RESULT, None, None]:
+    """Like `in_order`, but a worker gets `size` inputs at once."""
+    left = iter(given)
+    groups = iter(lambda: list(islice(left, size)), list[GIVEN]())
+    with closing(in_order(Call(execute_all), groups, workers, waits=waits)) as finished:
+        for results in finished:
+            yield from results

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, wait
 from typing import Any, Protocol, TypeVar
 
@@ -42,15 +42,26 @@ class Supply(Protocol[J]):
 
 def play(supply: Supply[J], workers: Workers, interruption: Interruption) -> None:
     """Run jobs until the supply has none left. After the interruption, only finish those that have begun."""
+    for running in turns(supply.next_job, supply.finish, workers, interruption):
+        supply.tick(running)
+
+
+def turns(
+    next_job: Callable[[Sequence[J]], J | None],
+    finish: Callable[[J, Future[Any]], object],
+    workers: Workers,
+    interruption: Interruption,
+) -> Iterator[list[J]]:
+    """Do what `play` does, and yield the running jobs at each tick."""
     running: dict[Future[Any], J] = {}
     while True:
         while not interruption.by and len(running) < workers.size and not any(map(Future.done, running)):
-            if (job := supply.next_job(list(running.values()))) is None:
+            if (job := next_job(list(running.values()))) is None:
                 break
             running[workers.submit(job.task, job.given)] = job
         if not running:
             return
         wait(running, TICK_S, FIRST_COMPLETED)
         for future in list(filter(Future.done, running)):
-            supply.finish(running.pop(future), future)
-        supply.tick(list(running.values()))
+            finish(running.pop(future), future)
+        yield list(running.values())

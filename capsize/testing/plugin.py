@@ -204,6 +204,16 @@ class _FromWorkers:
             _add_line(self.config, report.nodeid, properties["capsize_verdict"], folder)
 
 
+def pytest_sessionfinish(session: pytest.Session) -> None:
+    """Rewrite the store's list of runs, if a test has added one."""
+    if session.config.stash.get(RUNS, None) and not hasattr(session.config, "workerinput"):  # as pytest-xdist sets it
+        from capsize.errors import StoreError
+        from capsize.report.serve.disk_pages import write_index
+
+        with contextlib.suppress(StoreError):
+            write_index(store_of(session.config))
+
+
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: pytest.Config) -> None:
     """List the folder of each test's run, also of tests that passed."""
     runs = config.stash.get(RUNS, [])

@@ -20,11 +20,9 @@ from capsize.hunt.never_succeeded import MIN_RUNS, NeverSucceeded
 from capsize.hunt.session import Hunt
 from capsize.hunt.supply import Limits, run_hunt
 from capsize.nemesis.schedule import Schedule
-from capsize.suite.batches import Groups
 from capsize.suite.testbeds.fingerprint import GONE, fingerprint_of, why_gone
 from capsize.suite.testbeds.simulated import close, simulated_testbed
 from capsize.suite.trial import Trial, TrialResult
-from capsize.suite.workers import InProcess
 
 PRIMARY = (Path(__file__).parents[1] / "fakes" / "primary_core.py").read_text()
 READ = '        if f == "read":\n'
@@ -121,15 +119,14 @@ def test_the_driver_is_blamed_only_if_it_changed_or_capsize_did_not(tmp_path: Pa
 
 @pytest.mark.slow
 @pytest.mark.long
-@pytest.mark.parametrize("grouped", [False, True])
-def test_a_signal_ends_a_hunt_whose_driver_computes_without_end(core: Core, tmp_path: Path, grouped: bool) -> None:
+def test_a_signal_ends_a_hunt_whose_driver_computes_without_end(core: Core, tmp_path: Path) -> None:
     hang = tmp_path / "hang"
     signals = f"os.kill({os.getpid()}, {signal.SIGTERM:d}), time.sleep(600)"
     core.write(READ, f"        import os\n        if os.path.exists({str(hang)!r}):\n            {signals}\n{READ}")
     testbed = simulated_testbed(core.command, faults=["kill"])
     hang.touch()
     hunt = Hunt(tmp_path / "hunt", testbed, seed=1, asked={})
-    assert run_hunt(hunt, Limits(600), Groups(InProcess()) if grouped else InProcess()) == "SIGTERM"
+    assert run_hunt(hunt, Limits(600)) == "SIGTERM"
     assert (hunt.runs, hunt.findings) == (0, []), "it did not wait until the driver counts as hung"
     hang.unlink()
     hunt = Hunt(tmp_path / "hunt", testbed, seed=1, asked={})

@@ -13,13 +13,13 @@ from capsize.errors import AdapterError, BackendError, StoreError
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 from capsize.nemesis.faults import choose
 from capsize.selftest import real_score
-from capsize.selftest.real_score import CLEAN, PROFILES, Profile, read_record, score_on_nodes
+from capsize.selftest.real_score import CLEAN, PROFILES, profile, read_record, score_on_nodes
 from capsize.workloads import WORKLOADS
 
 GOOD = Verdict("run", {axis: Finding(True) for axis in Axis})
 TWO_LEADERS = Anomaly("two-leaders", ("x",), details={"invariant": "I1"})
 BAD = Verdict("run", {Axis.SAFETY: Finding(False, ("x",))}, (TWO_LEADERS,))
-TWO = (Profile("low", 3, ("kill",)), Profile("high", 4, ("halves",)))
+TWO = (profile("low", 3, ("kill",)), profile("high", 4, ("halves",)))
 
 
 @dataclass
@@ -119,10 +119,11 @@ def test_what_only_time_told_counts_when_it_happens_again(tmp_path: Path, monkey
         assert told == []
 
 
-def test_every_profile_names_what_there_is():
-    for profile in PROFILES:
-        config = profile.config("vote.twice", 1, "local")
+def test_every_profile_names_what_there_is(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
+    monkeypatch.setattr(real_score, "run", runs := Runs(tmp_path))
+    score_on_nodes(["vote.twice"], backend="local", store=tmp_path, record=None)
+    for config in runs.configs:
         choose(config.faults)
         assert config.workload in WORKLOADS
         assert config.options["mutant"] == "vote.twice"
-    assert len({profile.name for profile in PROFILES}) == len(PROFILES)
+    assert len({config.name for config in runs.configs}) == len(PROFILES)

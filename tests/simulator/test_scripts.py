@@ -275,7 +275,7 @@ def test_a_script_can_be_a_file_as_editors_save_it(tmp_path: Path) -> None:
 def test_a_report_shows_the_fault_and_the_messages_of_candidates(tmp_path: Path) -> None:
     testbed = core("vote.prevote_counts")
     trial = next(trials_of(testbed, own_scripts()["split-votes"]))
-    testbed.write_report(trial, tmp_path / "report.html", "capsize simulate --scripts split-votes --seed 0")
+    testbed.diagnose(trial, "capsize simulate --scripts split-votes --seed 0", tmp_path / "report.html")
     page = (tmp_path / "report.html").read_text(encoding="utf-8")
     assert "--scripts split-votes --seed 0" in page
     assert "two-leaders-in-a-term" in page

@@ -1,13 +1,13 @@
 """`replay` and `bisect` count their runs in the order of the starts, and leave none running."""
 
 from concurrent.futures import Future
-from itertools import count
+from itertools import count, islice
 
 import pytest
 
 from capsize.errors import AdapterError
 from capsize.run.interrupts import EndedEarly, Interruption
-from capsize.suite.in_order import play_in_order
+from capsize.suite.in_order import in_order
 
 
 class NewestFirst:
@@ -29,15 +29,16 @@ class NewestFirst:
 
 
 def test_results_that_overtake_others_wait_and_those_after_the_answer_do_not_count(monkeypatch):
-    workers, taken = NewestFirst(monkeypatch), []
-    play_in_order(None, range(6), lambda result: taken.append(result) or result == 3, workers, Interruption())
+    results = in_order(None, range(6), workers := NewestFirst(monkeypatch))
+    taken = list(islice(results, 4))
+    results.close()
     assert (taken, workers.running) == ([0, 1, 2, 3], [])
 
 
 def test_an_error_is_raised_in_its_turn_once_nothing_runs(monkeypatch):
     workers, taken = NewestFirst(monkeypatch), []
     with pytest.raises(AdapterError):
-        play_in_order(None, [0, 1, AdapterError("no such version"), 3], taken.append, workers, Interruption())
+        taken.extend(in_order(None, [0, 1, AdapterError("no such version"), 3], workers))
     assert (taken, workers.running) == ([0, 1], [])
 
 
@@ -45,5 +46,5 @@ def test_after_an_interruption_the_runs_that_have_begun_still_count(monkeypatch)
     interruption, taken = Interruption(), []
     given = (interruption.end("SIGINT") or number if number == 2 else number for number in count())
     with pytest.raises(EndedEarly, match="SIGINT"):
-        play_in_order(None, given, taken.append, NewestFirst(monkeypatch), interruption)
+        taken.extend(in_order(None, given, NewestFirst(monkeypatch), interruption))
     assert taken == [0, 1, 2]

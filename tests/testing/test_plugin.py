@@ -183,6 +183,8 @@ def test_without_a_cluster():
     lines = sorted(line.split() for line in last if "test_own.py::" in line and not line.startswith("FAILED"))
     assert [line[:2] for line in lines] == [["UNKNOWN", "test_own.py::test_two"], ["VALID", "test_own.py::test_one"]]
     assert all((Path(line[2]) / "history.jsonl").is_file() for line in lines)
+    index = (repository.path / "store" / "index.html").read_text()
+    assert all(f"{Path(*Path(line[2]).parts[-2:])}/report.html" in index for line in lines)
 
 
 @pytest.mark.slow

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Generator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
 
 from capsize.simulator.coverage.counters import Counters, collect_counters
 from capsize.suite.testbeds.simulated import SimulatedCore, close
@@ -31,15 +30,9 @@ def reset(counters: Counters) -> None:
     counters.take()
 
 
-@dataclass(frozen=True, slots=True)
-class DriverPerGroup:
-    """Ends the driver after each group of runs, so that its counters are written, also in a worker."""
-
-    testbed: SimulatedCore
-
-    def execute_all(self, trials: Sequence[Trial]) -> list[TrialResult]:
-        """Simulate trials side by side, and check them."""
-        try:
-            return self.testbed.execute_all(trials)
-        finally:
-            close(self.testbed.core)
+def execute_and_close(testbed: SimulatedCore, trials: Sequence[Trial]) -> list[TrialResult]:
+    """Simulate a group of runs, and end the driver, so that its counters are written, also in a worker."""
+    try:
+        return testbed.execute_all(trials)
+    finally:
+        close(testbed.core)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from contextlib import ExitStack, nullcontext, suppress
+from contextlib import ExitStack, closing, nullcontext, suppress
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from functools import partial
@@ -22,7 +22,7 @@ from capsize.api.arguments import (
 )
 from capsize.api.listener import Listener, called_by
 from capsize.api.result import Result
-from capsize.api.simulation.coverage import DriverPerGroup, measuring, reset
+from capsize.api.simulation.coverage import execute_and_close, measuring, reset
 from capsize.api.simulation.request import REFERENCE, Request
 from capsize.api.simulation.results import Results
 from capsize.class_loader import name_of
@@ -33,7 +33,7 @@ from capsize.history.output_files import Output
 from capsize.history.store import link_latest, make_store, new_folder, read_json, store_errors
 from capsize.run.interrupts import EndedEarly, Interrupted, interruptible
 from capsize.simulator.coverage.summary import Coverage
-from capsize.suite.batches import group_size, in_groups
+from capsize.suite.in_order import in_groups
 from capsize.suite.testbeds.fingerprint import why_gone
 from capsize.suite.testbeds.simulated import (
     DEPENDS_ON_IDS,
@@ -42,7 +42,7 @@ from capsize.suite.testbeds.simulated import (
     show_driver_stderr,
 )
 from capsize.suite.trial import TRIAL, Trial, TrialResult, read_trial
-from capsize.suite.workers import open_workers
+from capsize.suite.workers import InProcess, open_workers
 from capsize.text.formatting import count
 
 RUNS = "simulate"
@@ -189,7 +189,7 @@ def _diagnose(results: Results, testbed: SimulatedCore, repeat: str, report: Pat
     """Add the diagnosis of the first invalid run to `results`, and write the report if one is wanted."""
     if report is not None:
         listener.status("writing the report")
-        diagnosed = testbed.write_report(results.shown, report, repeat)
+        diagnosed = testbed.diagnose(results.shown, repeat, report)
         results.diagnosed = diagnosed if results.invalid else None
     elif results.invalid and not results.interrupted:
         listener.status("diagnosing the first invalid run")
@@ -216,16 +216,18 @@ def _execute_trials(
     measured: bool,
 ) -> None:
     """Execute the trials until a signal comes. `finding`: the file that the only trial is from."""
-    planned = count(len(trials), "run")
+    planned, size = count(len(trials), "run"), testbed.group_size
+    execute_all = partial(execute_and_close, testbed) if measured else testbed.execute_all
     try:
         with (
             open_workers(workers, listener.log) as pool,
             interruptible(),
             show_driver_stderr(testbed.core) if len(trials) == 1 and listener.is_command else nullcontext(),
+            closing(
+                in_groups(execute_all, trials, size, pool if len(trials) > size else InProcess(), waits=False)
+            ) as finished,
         ):
-            for result in in_groups(
-                DriverPerGroup(testbed) if measured else testbed, trials, pool, group_size(testbed.core)
-            ):
+            for result in finished:
                 if results.add(result) and len(trials) > 1:
                     where = f"script {result.script}" if result.script else f"seed {result.trial.seed}"
                     listener.log(f"found     {anomaly_name(result.alarms[0])}, {where}")

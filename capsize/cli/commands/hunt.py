@@ -9,6 +9,7 @@ import sys
 import textwrap
 import time
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import fields, replace
 from datetime import timedelta
 from pathlib import Path
@@ -24,7 +25,7 @@ from capsize.cluster.backends.run_manifest import run_manifests
 from capsize.cluster.loading.find import load, make
 from capsize.config import DEFAULT, RunConfig, flag_of
 from capsize.diagnosis.preemptions import PREEMPTED
-from capsize.errors import CapsizeError, UsageError
+from capsize.errors import CapsizeError, StoreError, UsageError
 from capsize.finding.reproducer import RealReproducer
 from capsize.history import store
 from capsize.hunt.fault_runs import list_outages
@@ -35,6 +36,7 @@ from capsize.hunt.scenario_runs import ScenarioRuns
 from capsize.hunt.session import Hunt
 from capsize.hunt.supply import Limits, run_hunt
 from capsize.nemesis.faults.preemption import Preempt
+from capsize.report.serve.disk_pages import write_index
 from capsize.report.stored_run import StoredRun
 from capsize.run.interrupts import interruptible
 from capsize.run.plan.planner import prepare_system
@@ -120,10 +122,7 @@ def hunt(
         open_workers(workers, progress.log, clusters=clusters, overbook=True) as pool,
     ):
         if simulated:
-            from capsize.suite.batches import Groups, group_size
-
             testbed, why = _simulator(core, config, given, progress.log)
-            pool = Groups(pool, max_size=group_size(core or config.system))
         else:
             testbed, why = _real(replace(config, name=name), given, store, progress.log)
         progress.log(backend_line(why))
@@ -162,6 +161,9 @@ def hunt(
             if not session.confirmed:
                 raise
             ended = str(error)
+        finally:
+            with suppress(StoreError):
+                write_index(store)
         took_s = time.monotonic() - began
         # Workers take a while to close. A signal meanwhile must not cost the result.
         click.get_current_context().with_resource(interruptible()).gentle = True

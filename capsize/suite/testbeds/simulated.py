@@ -151,6 +151,14 @@ class SimulatedCore(Testbed):
         """The names of the faults that its trials may contain."""
         return self.words
 
+    @property
+    def group_size(self) -> int:
+        """How many trials go to a worker together. It is the same for any number of workers, and so are results.
+
+        Only a driver behind a pipe gains by large groups. Small ones share the work more evenly.
+        """
+        return 4 if self.core == WORD else 16
+
     def fingerprint(self) -> Fingerprint:
         """Return digests of this driver and this capsize."""
         return fingerprint_of("" if self.core == WORD else self.core)
@@ -302,18 +310,15 @@ class SimulatedCore(Testbed):
         store.write_json(folder / TRIAL, {**trial.as_file(), "tested": tested, "found_with": dict(self.fingerprint())})
         write_html(folder)
 
-    def diagnose(self, trial: Trial, repeat: str) -> Diagnosed:
-        """Run a trial again with full traces, and return its verdict with the diagnosis."""
-        with TemporaryDirectory() as temporary:
-            self._write_run(trial, Path(temporary), repeat)
-            return Diagnosed.read(Path(temporary))
-
-    def write_report(self, trial: Trial, path: Path, repeat: str) -> Diagnosed:
-        """Like `diagnose`, and also write the HTML report to this file."""
+    def diagnose(self, trial: Trial, repeat: str, report: Path | None = None) -> Diagnosed:
+        """Run a trial again with full traces, and return its verdict with the diagnosis. Also write the `report`."""
         with TemporaryDirectory() as temporary:
             folder = Path(temporary) / f"seed-{trial.seed}"
-            self.keep(trial, folder, repeat)
-            Output.PAGE.write(path, (folder / store.REPORT).read_text(encoding="utf-8"), "--report")
+            if report is None:
+                self._write_run(trial, folder, repeat)
+            else:
+                self.keep(trial, folder, repeat)
+                Output.PAGE.write(report, (folder / store.REPORT).read_text(encoding="utf-8"), "--report")
             return Diagnosed.read(folder)
 
     def _write_run(self, trial: Trial, folder: Path, repeat: str) -> None:
@@ -326,18 +331,6 @@ class SimulatedCore(Testbed):
         finally:
             side.core.close()
         keep(evidence_of(run), folder, seed=trial.seed, schedule=trial.schedule, repeat=repeat, system=self.about)
-
-
-@dataclass(frozen=True, slots=True)
-class ShrinkTask:
-    """A worker's task: shrink a trial that shows the `anomaly`."""
-
-    testbed: SimulatedCore
-    anomaly: str
-
-    def execute(self, trial: Trial, /) -> TrialResult | None:
-        """Return the smallest trial; None if the anomaly does not reproduce."""
-        return self.testbed.shrink(trial, self.anomaly)
 
 
 def simulated_testbed(

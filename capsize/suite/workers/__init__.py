@@ -15,10 +15,10 @@ from capsize.errors import UsageError
 from capsize.machine import Machine
 from capsize.run import interrupts
 from capsize.suite.workers.code_digest import digest
-from capsize.suite.workers.interface import InProcess, Task, Workers, in_order
+from capsize.suite.workers.interface import Call, InProcess, Task, Workers
 from capsize.suite.workers.processes import WORKER_BYTES, Processes
 
-__all__ = ["AUTO", "InProcess", "Task", "Workers", "digest", "in_order", "open_workers"]
+__all__ = ["AUTO", "Call", "InProcess", "Task", "Workers", "digest", "open_workers"]
 
 AUTO = "auto"
 

@@ -14,6 +14,7 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from concurrent.futures import Future
 from dataclasses import dataclass
+from functools import partial
 from statistics import fmean
 from typing import Any
 
@@ -24,7 +25,7 @@ from capsize.config import RunConfig
 from capsize.errors import in_words
 from capsize.machine import Machine
 from capsize.run.interrupts import EndedEarly
-from capsize.suite.workers.interface import RESULT, InProcess, Task
+from capsize.suite.workers.interface import RESULT, Call, InProcess, Task
 from capsize.suite.workers.processes import WORKER_BYTES, Processes
 from capsize.suite.workers.shared_resources import UNMEASURED, declared_resource, foreign_resources
 
@@ -69,15 +70,10 @@ def affordable(samples: Sequence[Sample], cores: float, free_bytes: int, *, over
     return max(1, int(round(min(by_cores, USABLE_SHARE * free_bytes / bytes_each, MAX_CLUSTERS), 6)))
 
 
-@dataclass(frozen=True, slots=True)
-class _LoadAdapters:
-    """The task that shows whether another process can have these systems, and the task that it is given."""
-
-    systems: frozenset[str]
-
-    def execute(self, _task: object, /) -> None:
-        for system in self.systems:
-            load(system)
+def _load_adapters(systems: frozenset[str], _task: object) -> None:
+    """Show that another process can have these systems, and the task that it is given."""
+    for system in systems:
+        load(system)
 
 
 class ClusterWorkers:
@@ -144,7 +140,7 @@ class ClusterWorkers:
 
     def _try_processes(self, task: Task[Any, Any]) -> None:
         try:
-            self._processes.submit(_LoadAdapters(self._systems), task).result()
+            self._processes.submit(Call(partial(_load_adapters, self._systems)), task).result()
         except EndedEarly:
             self._is_parallel = True  # so that the task does not start either
         except Exception as error:  # pickling runs the user's code

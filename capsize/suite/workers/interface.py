@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import itertools
-from collections import deque
-from collections.abc import Generator, Iterable
-from concurrent.futures import FIRST_COMPLETED, Future, wait
-from typing import Any, Protocol, TypeVar
+from collections.abc import Callable
+from concurrent.futures import Future
+from dataclasses import dataclass
+from typing import Any, Generic, Protocol, TypeVar
 
 GIVEN = TypeVar("GIVEN", contravariant=True)
 RESULT = TypeVar("RESULT", covariant=True)
@@ -18,6 +17,16 @@ class Task(Protocol[GIVEN, RESULT]):
     def execute(self, given: GIVEN, /) -> RESULT:
         """Do the work for one input."""
         ...
+
+
+@dataclass(frozen=True, slots=True)
+class Call(Generic[GIVEN, RESULT]):
+    """The task of calling a function that writes no files."""
+
+    function: Callable[[GIVEN], RESULT]
+
+    def execute(self, given: GIVEN, /) -> RESULT:
+        return self.function(given)
 
 
 class Workers(Protocol):
@@ -51,30 +60,3 @@ class InProcess:
 
     def end(self, by: str) -> None:
         """Do nothing: the running task received the signal itself."""
-
-
-def in_order(
-    workers: Workers, task: Task[GIVEN, RESULT], given: Iterable[GIVEN]
-) -> Generator[tuple[GIVEN, Future[RESULT]], None, None]:
-    """Yield each of `given` with its finished future, in order, with as many tasks running as `workers` has room for.
-
-    Inputs are taken from `given` only when there is room. Closing the generator waits for running tasks.
-    """
-    left = iter(given)
-    started: deque[tuple[GIVEN, Future[RESULT]]] = deque()
-    try:
-        while True:
-            running = [future for _, future in started if not future.done()]
-            if started and started[0][1].done():
-                yield started.popleft()
-            elif len(running) < workers.size and (taken := list(itertools.islice(left, 1))):
-                started.append((taken[0], workers.submit(task, taken[0])))
-            elif running:
-                wait(running, return_when=FIRST_COMPLETED)
-            else:
-                return
-    except KeyboardInterrupt:
-        workers.end("SIGINT")
-        raise
-    finally:
-        wait([future for _, future in started])

@@ -73,6 +73,7 @@ def test_a_planted_bug_is_found_made_small_written_up_and_repeated(
     assert 'mutant="quorum.minority"' in issue
     assert "capsize replay finding.json" in issue
     assert (folder.parents[1] / finding["name"] / "report.html").exists()
+    assert f"hunt-simulator/{finding['name']}/report.html" in (folder.parents[2] / "index.html").read_text()
     monkeypatch.chdir(folder)
     assert invoke(["simulate", "--trial", "trial.json"]) == 1
     shown = capsys.readouterr().out

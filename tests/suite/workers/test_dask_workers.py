@@ -18,7 +18,8 @@ from capsize.cluster.backends.cleanup import cleanup
 from capsize.cluster.backends.run_manifest import run_manifests
 from capsize.errors import BackendError, StoreError, UsageError
 from capsize.run.interrupts import EndedEarly, interruptible
-from capsize.suite.workers import InProcess, in_order, open_workers
+from capsize.suite.in_order import in_order
+from capsize.suite.workers import InProcess, open_workers
 from capsize.suite.workers import dask_workers as workers
 from capsize.suite.workers.dask_workers import DaskWorkers, WorkerResult, pack, unpack
 
@@ -158,9 +159,8 @@ def test_the_option_is_a_number_or_an_address(monkeypatch: pytest.MonkeyPatch) -
 def test_what_is_under_way_comes_in_order_and_nothing_more_is_begun(tmp_path: Path) -> None:
     names = ["a", "b", "c"]
     asked: list[str] = []
-    ways = in_order(InProcess(), Leaves(tmp_path, tmp_path), (asked.append(name) or name for name in names))
-    name, future = next(ways)
-    assert (name, future.result()) == ("a", "a")
+    ways = in_order(Leaves(tmp_path, tmp_path), (asked.append(name) or name for name in names), InProcess())
+    assert next(ways) == "a"
     ways.close()
     assert asked == ["a"]
 

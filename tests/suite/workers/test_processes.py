@@ -18,8 +18,8 @@ from capsize.cli import invoke
 from capsize.cluster.agent.polling import wait_until
 from capsize.errors import BackendError, UsageError
 from capsize.run.interrupts import EndedEarly
-from capsize.suite.batches import in_groups
-from capsize.suite.workers import in_order, open_workers
+from capsize.suite.in_order import in_groups, in_order
+from capsize.suite.workers import open_workers
 
 
 def test_a_worker_outlasts_errors_and_ends_with_the_command() -> None:
@@ -72,7 +72,7 @@ def test_a_worker_ends_its_task_if_the_command_is_killed(tmp_path: Path) -> None
 @pytest.mark.slow
 def test_simulations_under_way_end_with_the_command() -> None:
     with open_workers("2") as workers:
-        results = in_groups(Endless(), range(8), workers, 2)
+        results = in_groups(Endless().execute_all, range(8), 2, workers, waits=False)
         assert next(results) == 0
         results.close()
         assert isinstance(workers.submit(Pid(), None).exception(60), EndedEarly)
@@ -93,7 +93,7 @@ def test_a_slow_task_keeps_no_other_worker_waiting() -> None:
             future.set_result(number)
             return future
 
-    assert [future.result() for _, future in in_order(FirstEndsLast(), Pid(), range(10))] == list(range(10))
+    assert list(in_order(Pid(), range(10), FirstEndsLast())) == list(range(10))
 
 
 @pytest.mark.slow
