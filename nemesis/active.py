@@ -77,6 +77,8 @@ class ActiveFaults(Holds):
         self.clock: Clock = MonotonicClock()
         self.record: Callable[[str, Mapping[str, Any]], object] = lambda word, value: None
         """Writes a line into the history. The nemesis sets this and `clock` to those of its run."""
+        self.skipping = threading.Lock()
+        """Hold it while you skip time."""
         self.changing = {name: threading.Lock() for name in self._nodes}
         """For each node a lock: hold it while you combine what several faults want, and apply the result."""
 

@@ -167,21 +167,21 @@ class ClusterAdmin:
         for through in self._answering():
             if "status" in self._hooks and through.name != self.leader()[0]:
                 return None
-            try:
-                return tuple(self.system_of(through.name).members(through))
-            except Exception as error:  # a client call: try the next node
-                log.debug("%s does not list its members: %s", through.name, error)
+            if (voters := self._members(through)) is not None:
+                return voters
         return None
 
     def accounts(self) -> Mapping[str, tuple[str, ...]]:
         """Return the voters according to each node that responds. Some nodes may lag behind."""
-        accounts: dict[str, tuple[str, ...]] = {}
-        for through in self._answering() if "members" in self._hooks else ():
-            try:
-                accounts[through.name] = tuple(self.system_of(through.name).members(through))
-            except Exception as error:  # a client call: skip this node
-                log.debug("%s does not list its members: %s", through.name, error)
-        return accounts
+        named = {node.name: self._members(node) for node in (self._answering() if self.has("members") else ())}
+        return {name: voters for name, voters in named.items() if voters is not None}
+
+    def _members(self, through: Node) -> tuple[str, ...] | None:
+        try:
+            return tuple(self.system_of(through.name).members(through))
+        except Exception as error:  # a client call
+            log.debug("%s does not list its members: %s", through.name, error)
+            return None
 
     def _answering(self) -> Iterator[Node]:
         """Yield the nodes that may respond, the leader first."""

@@ -45,7 +45,7 @@ class ArmedFailpoint:
 
     def __init__(self, number: int, trigger: Failpoint, action: str, active: ActiveFaults, waiter: Waiter) -> None:
         self._number = number
-        self._trigger = trigger
+        self._trigger, self.failpoint = trigger, trigger.place
         self._action = action
         self._active = active
         self._waiter = waiter
@@ -53,11 +53,6 @@ class ArmedFailpoint:
         self._disarming: set[str] = set()
         """The nodes on which the failpoint may still be armed, although it was given up."""
         self._until = self._waiter.now_s() + trigger.within_s if trigger.within_s else None
-
-    @property
-    def failpoint(self) -> str:
-        """The failpoint."""
-        return self._trigger.place
 
     @property
     def over(self) -> bool:
@@ -96,7 +91,7 @@ class ArmedFailpoint:
         if why_not:
             return why_not
         self._give_up(name)
-        return f"{name} did not reach {self._trigger.place} in time"
+        return f"{name} did not reach {self.failpoint} in time"
 
     def _observe(self, name: str) -> Caught | str:
         """Return whether the node has reached the failpoint; else why it never will, or "" if it still may."""
@@ -106,12 +101,12 @@ class ArmedFailpoint:
             is_paused = was_paused or self._active.held("paused", name)
             stands = self._action == "pause" and state.stopped and not is_paused
             return Caught(name, None, self._line()) if stands else ""
-        by_another = f"another fault took {name} down before it reached {self._trigger.place}"
+        by_another = f"another fault took {name} down before it reached {self.failpoint}"
         if self._active.held_by_others(name, self._number, but=("out",)):
             self._active.unexpect(self._number, name)
             return by_another
         if self._action != "crash":
-            return f"{name} exited before it reached {self._trigger.place}"
+            return f"{name} exited before it reached {self.failpoint}"
         self._active.hold("down", self._number, [name], lambda node: None)
         self._active.unexpect(self._number, name)
         line = self._line()
@@ -135,7 +130,7 @@ class ArmedFailpoint:
             self._active.expect(self._number, name)  # from now on, its death is not a crash of the system
         try:
             self._log = LogTail(self._active, name)
-            self._active.admin.arm(name, self._trigger.place, self._action + count)
+            self._active.admin.arm(name, self.failpoint, self._action + count)
         except Exception as error:  # a client call: the node may be down, isolated or frozen
             self._give_up(name)
             return f"cannot arm the failpoint on {name}: {error}"
@@ -168,7 +163,7 @@ class ArmedFailpoint:
         """Return whether the process `pid` is disarmed or gone. If it reached the failpoint, restart or resume it."""
         is_disarmed = False
         with contextlib.suppress(Exception):  # a client call: the node may be down, dying, isolated or frozen
-            self._active.admin.arm(name, self._trigger.place, "off")
+            self._active.admin.arm(name, self.failpoint, "off")
             is_disarmed = True
         self.release(name)
         state = self._active.node(name).process()
@@ -187,7 +182,7 @@ class ArmedFailpoint:
             return ""
 
         def has_line() -> bool:
-            lines.extend(line for line in log.new_lines() if self._trigger.place in line)
+            lines.extend(line for line in log.new_lines() if self.failpoint in line)
             return bool(lines)
 
         return lines[0] if self._active.waiter.until(has_line, LINE_WITHIN_S, "a failpoint", every_s=POLL_S) else ""

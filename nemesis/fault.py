@@ -102,6 +102,11 @@ class Plan:
     targets: tuple[str, ...]
     cuts: Cuts = field(default_factory=dict[str, frozenset[str]])
 
+    def only(self, is_free: Callable[[str], object], otherwise: str) -> Plan | Skip:
+        """Return the plan for the targets that other faults leave free; `otherwise` says why there is none."""
+        free = tuple(filter(is_free, self.targets))
+        return Plan(free) if free else Skip(f"{', '.join(self.targets)} {otherwise}", passing=True, by_fault=True)
+
 
 @dataclass(frozen=True, slots=True)
 class Skip:
@@ -164,6 +169,8 @@ class Fault(ABC):
     """For a preset: the variants of another fault that it stands for. Each fault picks one."""
     trigger: ClassVar[Trigger | None] = None
     """The event that the fault waits for."""
+    min_nodes: ClassVar[int] = 0
+    """The size of the smallest cluster in which it makes sense, if its target does not decide that."""
     stretch: ClassVar[float] = 1.0
     """How much longer than other faults it lasts: more than 1 for a fault that acts repeatedly."""
     beside_s: ClassVar[float] = 0.0
@@ -219,7 +226,7 @@ class Fault(ABC):
     @property
     def least_nodes(self) -> int:
         """The size of the smallest cluster in which this fault makes sense."""
-        return {"follower": 2, "followers": 2, "follower-minority": 3}.get(str(self.target), 1)
+        return self.min_nodes or {"follower": 2, "followers": 2, "follower-minority": 3}.get(str(self.target), 1)
 
     def shortened(self) -> Fault:
         """Return the variant of this fault for the mix `brisk`."""
@@ -277,6 +284,16 @@ def preset(
     hooks = base.hooks | (trigger.hooks if trigger is not None else frozenset[str]())
     attributes = {"word": name, "short": "", "drawn": variants, "trigger": trigger, "hooks": hooks, **more}
     return type(name, (base,), {"__module__": base.__module__, "__doc__": description, **attributes})
+
+
+class Momentary(Fault):
+    """Base of faults that leave nothing to undo."""
+
+    def heal(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
+        return {}
+
+    def heal_probe(self, plan: Plan, active: ActiveFaults) -> Probe:
+        return Probe(True, {})
 
 
 class StateFault(Fault):

@@ -15,7 +15,7 @@ from typing import Any, ClassVar, cast
 from capsize.class_loader import load_object
 from capsize.history.cluster.roster import MIN_VOTERS
 from capsize.nemesis.active import ActiveFaults, Errors
-from capsize.nemesis.fault import Fault, Plan, Probe
+from capsize.nemesis.fault import Fault, Momentary, Plan, Probe
 from capsize.nemesis.parts import Combination, is_generated_name
 from capsize.nemesis.target import Target
 
@@ -25,7 +25,7 @@ MAX_PLAY_S = 120.0
 
 
 @dataclass(frozen=True)
-class Scenario(Fault):
+class Scenario(Momentary):
     """Base of scenarios. `target` is the node that one is about; "recovered" means that of the scenario before."""
 
     impairs = False
@@ -71,12 +71,6 @@ class Scenario(Fault):
 
     def probe(self, plan: Plan, active: ActiveFaults) -> Probe:
         raise NotImplementedError("a session plays a scenario")
-
-    def heal(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
-        return {}
-
-    def heal_probe(self, plan: Plan, active: ActiveFaults) -> Probe:
-        return Probe(True, {})
 
 
 def _kind(name: str, description: str, **attributes: Any) -> type[Scenario]:

@@ -7,9 +7,8 @@ from __future__ import annotations
 
 import json
 import random
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
-from functools import partial
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, fields, replace
 from typing import Any, TypeVar
 
 from capsize.config import SchedulePattern, is_given
@@ -42,7 +41,6 @@ from capsize.seed import stream
 
 T = TypeVar("T")
 Kinds = Sequence[type[Fault]]
-Mix = Callable[[int, Kinds, float, float, SchedulePattern], list[Step]]
 USUAL = SchedulePattern()
 INTERVAL_S = {"overlap": 8.0, "turns": 5.0, "storm": 8.0, "bursts": 12.0, "swarm": 2.0, "brisk": 0.7}
 """Average time between two faults of one kind (turns, swarm and brisk: of any kind), or between two bursts."""
@@ -105,20 +103,18 @@ def generate_schedule(
     """
     interval_s = pattern.fault_interval or INTERVAL_S[pattern.mix]
     rounds = _Rounds(interval_s, pattern.quiet_period, time_limit_s)
-    mixes: dict[str, Mix] = {
-        "overlap": _overlap,
-        "turns": _turns,
-        "storm": _storm,
-        "bursts": _bursts,
-        "swarm": _swarm,
-        "brisk": partial(_brisk, every_s=every_s or {}, ranked=ranked),
-    }
     crashes = [kind for kind in kinds if issubclass(kind, AtCrashPoint)]
     others = [kind for kind in kinds if kind not in crashes]
     if pattern.mix == "swarm" and others:
         crashes = [kind for kind in crashes if stream(seed, "swarm", kind.word).random() < CRASHES_IN_SWARM]
-    steps = mixes[pattern.mix](seed, others, rounds.active_s, interval_s, pattern)
-    steps += generate_crashes(seed, crashes, _bounds(rounds.active_s, pattern)[1:], every_s or {})
+    span_s = _bounds(rounds.active_s, pattern)[1:]
+    if pattern.mix == "brisk":
+        durations_s = pattern.durations() if is_given(pattern, "fault_duration") else brisk.DURATIONS_S
+        steps = brisk.generate_queues(seed, others, span_s, interval_s, durations_s, every_s or {}, ranked=ranked)
+    else:
+        mix = {"overlap": _overlap, "turns": _turns, "storm": _storm, "bursts": _bursts, "swarm": _swarm}[pattern.mix]
+        steps = mix(seed, others, rounds.active_s, interval_s, pattern)
+    steps += generate_crashes(seed, crashes, span_s, every_s or {})
     if pattern.quiet_period:
         steps = [rounds.placed(step) for step in steps]
     if pattern.quorum != "any":
@@ -240,21 +236,6 @@ def _turns(seed: int, kinds: Kinds, time_limit_s: float, interval_s: float, patt
     return steps
 
 
-def _brisk(
-    seed: int,
-    kinds: Kinds,
-    time_limit_s: float,
-    interval_s: float,
-    pattern: SchedulePattern,
-    every_s: Mapping[str, float],
-    ranked: bool,
-) -> list[Step]:
-    """Put the faults into queues; see `brisk`."""
-    _, start_s, end_s = _bounds(time_limit_s, pattern)
-    durations_s = pattern.durations() if is_given(pattern, "fault_duration") else brisk.DURATIONS_S
-    return brisk.generate_queues(seed, kinds, (start_s, end_s), interval_s, durations_s, every_s, ranked=ranked)
-
-
 def _bursts(seed: int, kinds: Kinds, time_limit_s: float, interval_s: float, pattern: SchedulePattern) -> list[Step]:
     """Start all kinds within one second, then wait for the next interval."""
     steps: list[Step] = []
@@ -345,21 +326,7 @@ def _convert_old_weather(item: Mapping[str, Any]) -> Mapping[str, Any]:
     return {key: value for key, value in item.items() if key != "kind"} | {"fault": given | delays}
 
 
-KEYS = (
-    "at_s",
-    "duration_s",
-    "kind",
-    "nth",
-    "fault",
-    "when",
-    "until",
-    "name",
-    "quorum",
-    "optional",
-    "queue",
-    "group",
-    "role",
-)
+KEYS = tuple(item.name for item in fields(Step))
 QUORUM_MODES = ("keep", "lose", "any")
 
 

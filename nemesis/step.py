@@ -52,24 +52,11 @@ class Step:
 
     def to_json(self) -> dict[str, Any]:
         """Return the step as one JSON object."""
-        more = {
-            "name": self.name,
-            "when": self.when and self.when.to_json(),
-            "quorum": self.quorum,
-            "until": self.until and self.until.to_json(),
-            "optional": self.optional,
-            "queue": self.queue,
-            "group": self.group,
-            "role": self.role,
-        }
-        return {
-            "at_s": self.at_s,
-            "duration_s": self.duration_s,
-            "kind": self.kind,
-            "nth": self.nth,
-            "fault": self.fault.to_json(),
-            **{key: value for key, value in more.items() if value},
-        }
+        data = {key: getattr(self, key) for key in ("at_s", "duration_s", "kind", "nth", "fault")}
+        for key in ("name", "when", "quorum", "until", "optional", "queue", "group", "role"):
+            if getattr(self, key):
+                data[key] = getattr(self, key)
+        return {key: value.to_json() if isinstance(value, Fault | Trigger) else value for key, value in data.items()}
 
 
 def role_in(name: str) -> str | None:

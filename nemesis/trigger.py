@@ -85,12 +85,15 @@ class Trigger(ABC):
         return self.hooks
 
     def extras(self) -> dict[str, Any]:
-        """Return further fields as JSON."""
-        return {}
+        """Return its further fields as JSON: the node, and those that differ from their defaults."""
+        further = (each for each in fields(self) if each.name not in (self.subject, "delay_ms", "within_s"))
+        values = {each: getattr(self, each.name) for each in further}
+        return {each.name: value for each, value in values.items() if each.name == "node" or value != each.default}
 
     def check(self, nodes: Sequence[str]) -> None:
         """Raise UsageError unless this cluster has the nodes that the trigger names."""
-        del nodes
+        if (node := getattr(self, "node", ANY)) not in (ANY, *nodes):
+            raise no_such("node", node, [ANY, *nodes])
 
 
 @dataclass(frozen=True)
@@ -103,9 +106,6 @@ class BecomesLeader(Trigger):
     word = "leader"
     subject = "node"
     hooks = frozenset({"status"})
-
-    def extras(self) -> dict[str, Any]:
-        return {"nth": self.nth} if self.nth != 1 else {}
 
     def __str__(self) -> str:
         node = "a node" if self.node == ANY else self.node
@@ -125,9 +125,6 @@ class BecomesLeader(Trigger):
             return {"leader": leader, "term": term}
 
         return observe
-
-    def check(self, nodes: Sequence[str]) -> None:
-        _node_or_any(self.node, nodes)
 
 
 @dataclass(frozen=True)
@@ -168,9 +165,6 @@ class LogMatches(Trigger):
         except re.error as error:
             raise UsageError(f"the trigger log: {self.pattern!r} is not a regular expression: {error}") from None
 
-    def extras(self) -> dict[str, Any]:
-        return {"node": self.node}
-
     def __str__(self) -> str:
         return f"a line of {'some' if self.node == ANY else self.node + chr(39) + 's'} log matches {self.pattern!r}"
 
@@ -186,9 +180,6 @@ class LogMatches(Trigger):
             return None
 
         return observe
-
-    def check(self, nodes: Sequence[str]) -> None:
-        _node_or_any(self.node, nodes)
 
 
 @dataclass(frozen=True)
@@ -239,9 +230,6 @@ class Serving(Trigger):
     word = "serving"
     subject = "for_s"
 
-    def extras(self) -> dict[str, Any]:
-        return {"at_most_s": self.at_most_s} if self.at_most_s else {}
-
     def __str__(self) -> str:
         return "the cluster takes writes"
 
@@ -280,9 +268,6 @@ class Failpoint(Trigger):
     @property
     def needed_hooks(self) -> frozenset[str]:
         return frozenset() if self.is_on_disk else self.hooks
-
-    def extras(self) -> dict[str, Any]:
-        return {"node": self.node} | ({"nth": self.nth} if self.nth != 1 else {})
 
     def __str__(self) -> str:
         place = "a crash point" if self.place == ANY_POINT else self.place
@@ -351,11 +336,6 @@ def _typed(word: str, name: str, value: object, default: object) -> Any:
             return float(value)
         expected = "a number, 0 or more"
     raise UsageError(f"the trigger {word}: {name} is {value!r}; expected {expected}")
-
-
-def _node_or_any(node: str, nodes: Sequence[str]) -> None:
-    if node != ANY and node not in nodes:
-        raise no_such("node", node, [ANY, *nodes])
 
 
 class StepsDone:

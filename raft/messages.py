@@ -188,56 +188,32 @@ TYPES: dict[str, Any] = {
 NAMES: dict[type, str] = {kind: name for name, kind in TYPES.items()}
 
 
-_DESCRIBE: dict[type, Callable[[Any], dict[str, Any]]] = {
-    RequestVote: lambda m: {
-        "type": "RV", "id": m.id, "from": m.frm, "to": m.to, "term": m.term,
-        "last": [m.last_index, m.last_term], "transfer": m.transfer,
-    },
-    VoteReply: lambda m: {
-        "type": "RVR", "id": m.id, "from": m.frm, "to": m.to, "term": m.term, "granted": m.granted,
-    },
-    PreVote: lambda m: {
-        "type": "PV", "id": m.id, "from": m.frm, "to": m.to, "term": m.term, "last": [m.last_index, m.last_term],
-    },
-    PreVoteReply: lambda m: {
-        "type": "PVR", "id": m.id, "from": m.frm, "to": m.to, "term": m.term, "granted": m.granted,
-    },
+_DETAILS: dict[type, Callable[[Any], dict[str, Any]]] = {
+    RequestVote: lambda m: {"last": [m.last_index, m.last_term], "transfer": m.transfer},
+    VoteReply: lambda m: {"granted": m.granted},
+    PreVote: lambda m: {"last": [m.last_index, m.last_term]},
+    PreVoteReply: lambda m: {"granted": m.granted},
     AppendEntries: lambda m: {
-        "type": "AE", "id": m.id, "from": m.frm, "to": m.to, "term": m.term,
-        "prev": [m.prev_index, m.prev_term], "n": len(m.entries), "commit": m.commit, "round": m.round,
+        "prev": [m.prev_index, m.prev_term],
+        "n": len(m.entries),
+        "commit": m.commit,
+        "round": m.round,
     },
-    AppendReply: lambda m: {
-        "type": "AER", "id": m.id, "from": m.frm, "to": m.to, "term": m.term, "ok": True,
-        "idx": m.index, "round": m.round,
-    } if m.ok else {
-        "type": "AER", "id": m.id, "from": m.frm, "to": m.to, "term": m.term, "ok": False,
-        "idx": m.index, "conflict": [m.conflict_term, m.conflict_index], "round": m.round,
-    },
-    InstallSnapshot: lambda m: {
-        "type": "IS", "id": m.id, "from": m.frm, "to": m.to, "term": m.term,
-        "last": [m.last_index, m.last_term], "round": m.round,
-    },
-    SnapshotReply: lambda m: {
-        "type": "ISR", "id": m.id, "from": m.frm, "to": m.to, "term": m.term, "ok": True,
-        "idx": m.index, "round": m.round,
-    },
-    TimeoutNow: lambda m: {"type": "TN", "id": m.id, "from": m.frm, "to": m.to, "term": m.term},
-    ReadIndexRequest: lambda m: {
-        "type": "RI", "id": m.id, "from": m.frm, "to": m.to, "term": m.term, "rid": m.rid,
-    },
-    ReadIndexReply: lambda m: {
-        "type": "RIR", "id": m.id, "from": m.frm, "to": m.to, "term": m.term,
-        "rid": m.rid, "ok": m.ok, "idx": m.index,
-    },
-    Forward: lambda m: {"type": "FW", "id": m.id, "from": m.frm, "to": m.to, "term": m.term, "rid": m.rid},
-    ForwardReply: lambda m: {
-        "type": "FWR", "id": m.id, "from": m.frm, "to": m.to, "term": m.term,
-        "rid": m.rid, "ok": m.outcome == "ok",
-    },
-}  # fmt: skip
-"""Written out for each type for speed: the simulator calls it twice for every message."""
+    AppendReply: lambda m: (
+        {"ok": True, "idx": m.index, "round": m.round}
+        if m.ok
+        else {"ok": False, "idx": m.index, "conflict": [m.conflict_term, m.conflict_index], "round": m.round}
+    ),
+    InstallSnapshot: lambda m: {"last": [m.last_index, m.last_term], "round": m.round},
+    SnapshotReply: lambda m: {"ok": True, "idx": m.index, "round": m.round},
+    TimeoutNow: lambda m: {},
+    ReadIndexRequest: lambda m: {"rid": m.rid},
+    ReadIndexReply: lambda m: {"rid": m.rid, "ok": m.ok, "idx": m.index},
+    Forward: lambda m: {"rid": m.rid},
+    ForwardReply: lambda m: {"rid": m.rid, "ok": m.outcome == "ok"},
+}
 
 
-def describe(message: Message) -> dict[str, Any]:
+def describe(m: Message) -> dict[str, Any]:
     """Return the message as traces show it: without payloads."""
-    return _DESCRIBE[type(message)](message)
+    return {"type": NAMES[type(m)], "id": m.id, "from": m.frm, "to": m.to, "term": m.term, **_DETAILS[type(m)](m)}

@@ -30,30 +30,18 @@ class LargeRegisters(Registers):
         make = system.client
 
         def client(node: Node, process: int) -> Client:
-            return Enlarging(GuardedClient(make(node, process)))
+            return Enlarging(make(node, process))
 
         system.client = client  # type: ignore[method-assign]
         return system
 
 
-class Enlarging(Client):
+class Enlarging(GuardedClient):
     """Sends a long text for each number, and returns the number for each such text."""
-
-    def __init__(self, client: Client) -> None:
-        self.client = client
-        self.start_s, self.keeps_s = client.start_s, client.keeps_s
-        self.reuses_program = client.reuses_program
-
-    def open(self) -> None:
-        self.client.timeout_s = self.timeout_s
-        self.client.open()
-
-    def close(self) -> None:
-        self.client.close()
 
     def invoke(self, op: Invocation) -> Reply:
         value = tuple(map(enlarged, op.value)) if isinstance(op.value, tuple) else enlarged(op.value)
-        reply = self.client.invoke(Invocation(op.f, op.key, value))
+        reply = super().invoke(Invocation(op.f, op.key, value))
         return Reply(original(freeze(reply.result)), reply.meta)
 
 

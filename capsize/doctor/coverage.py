@@ -7,6 +7,7 @@ from dataclasses import dataclass
 
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.system import OPTIONAL, System, why_without
+from capsize.errors import Declined
 from capsize.nemesis.faults import FAULTS
 from capsize.run.plan.requirements import refusals
 
@@ -19,6 +20,12 @@ def why_missing(system: System, hooks: Collection[str]) -> str:
     missing = [hook for hook in OPTIONAL if hook in hooks and hook not in system.capabilities()]
     written = f"{', '.join(f'{hook}()' for hook in missing)} {'is' if len(missing) == 1 else 'are'} not written"
     return why_without(system, missing) or f"optional: {written}"
+
+
+def require(system: System, *hooks: str) -> None:
+    """Raise Declined, which skips a check, unless the system has all these optional hooks."""
+    if not system.capabilities() >= set(hooks):
+        raise Declined(why_missing(system, hooks))
 
 
 @dataclass(frozen=True, slots=True)

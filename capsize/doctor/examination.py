@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import secrets
 from collections.abc import Callable, Collection, Generator, Iterator, Mapping
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -310,8 +310,6 @@ def _unless_crashed(cluster: ExaminedCluster, name: str, check: Check) -> list[C
 
 def _revive(cluster: ExaminedCluster) -> None:
     """Try to restart all nodes. If that fails, the cluster `is_gone`."""
-    try:
+    with suppress(Exception):  # the check that broke is reported
         cluster.heal()
         cluster.restart_all()
-    except Exception:  # the check that broke is reported
-        return

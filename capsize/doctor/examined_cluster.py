@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import functools
 import itertools
+import signal
 import time
-from collections.abc import Callable, Generator
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Generator, Iterable
+from contextlib import ExitStack, contextmanager, suppress
 from typing import TypeVar
 
 from capsize.cluster.agent.polling import attempts
@@ -45,6 +46,16 @@ def tried(step: Callable[[], T]) -> T:
         except Exception:  # a client may raise anything
             continue
     return step()
+
+
+@contextmanager
+def paused(nodes: Iterable[Node]) -> Generator[None]:
+    """Pause these nodes with SIGSTOP during the block."""
+    with ExitStack() as stack:
+        for node in nodes:
+            stack.callback(node.signal, signal.SIGCONT)
+            node.signal(signal.SIGSTOP)
+        yield
 
 
 def with_identified_commands(system: System) -> System:

@@ -6,14 +6,14 @@ A run demands service from those nodes alone, so a wrong description would give 
 from __future__ import annotations
 
 import difflib
-import signal
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 
 from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.node import Node
 from capsize.cluster.system import GroupStatus
 from capsize.doctor.check_result import CheckResult, bad, good, note
-from capsize.doctor.examined_cluster import ExaminedCluster
+from capsize.doctor.examined_cluster import ExaminedCluster, paused
 from capsize.errors import AdapterError
 from capsize.text.formatting import count
 from capsize.text.joining import joined
@@ -57,10 +57,10 @@ def groups(cluster: ExaminedCluster) -> Iterator[CheckResult]:
             continue
         voters = f"{group} on {joined(cluster.groups.voters(group))}"
         if not _is_written_without(cluster, key, spare):
-            paused = joined([node.name for node in spare])
+            still = joined([node.name for node in spare])
             yield bad(
                 "groups",
-                f"group_of puts {key} into {voters}, but it took no write while {paused} stood still: "
+                f"group_of puts {key} into {voters}, but it took no write while {still} stood still: "
                 "correct group_of, or the group's voters or needs; if it is only slow, set election_s",
             )
             return
@@ -143,16 +143,10 @@ def _spare_nodes(cluster: ExaminedCluster, group: str) -> list[Node]:
     return [node for node in cluster.nodes if node.name in spare]
 
 
-def _is_written_without(cluster: ExaminedCluster, key: str, paused: Sequence[Node]) -> bool:
-    others = tuple(node for node in cluster.nodes if node not in paused)
+def _is_written_without(cluster: ExaminedCluster, key: str, spare: Sequence[Node]) -> bool:
+    others = tuple(node for node in cluster.nodes if node not in spare)
     within_s = max(MIN_WAIT_S, ELECTIONS * cluster.system.election_s)
-    try:
-        for node in paused:
-            node.signal(signal.SIGSTOP)
+    with suppress(AdapterError), paused(spare):
         cluster.write(key, cluster.number(), among=others, within_s=within_s)
-    except AdapterError:
-        return False
-    finally:
-        for node in paused:
-            node.signal(signal.SIGCONT)
-    return True
+        return True
+    return False

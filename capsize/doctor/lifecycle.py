@@ -67,11 +67,10 @@ def kill(cluster: ExaminedCluster) -> Iterator[CheckResult]:
         if holds_data:
             yield bad("kill", f"{words}, and keeps its data in memory: command() must start the server itself")
             return
-        yield (
-            note("kill", f"{words}; it has no data file open: is it a helper, or the server?")
-            if outlived
-            else good("kill", "SIGKILL ends the server")
-        )
+        if outlived:
+            yield note("kill", f"{words}; it has no data file open: is it a helper, or the server?")
+        else:
+            yield good("kill", "SIGKILL ends the server")
         cluster.restart_all()
 
 
@@ -93,17 +92,11 @@ def restart(cluster: ExaminedCluster) -> Iterator[CheckResult]:
         words = f"an acknowledged write is gone on {', '.join(lost)} after a kill and restart of all nodes: "
         if in_memory := cluster.system.unfair.get("restarts"):
             yield note("restart", f"{words}{in_memory}")
-            return
-        why = _why_lost(cluster)
-        yield (
-            bad("restart", words + why)
-            if why
-            else note(
-                "restart",
-                f"{words}the adapter did not touch the data directory, so this may be the server's own bug; a "
-                "run with --faults kill checks it",
-            )
-        )
+        elif why := _why_lost(cluster):
+            yield bad("restart", words + why)
+        else:
+            own = "the adapter did not touch the data directory, so this may be the server's own bug"
+            yield note("restart", f"{words}{own}; a run with --faults kill checks it")
     else:
         yield good("restart", "data survives a restart of all nodes")
 
@@ -152,14 +145,9 @@ def logs(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     """Check that every node's log is collected and is not empty."""
     with tempfile.TemporaryDirectory(prefix="capsize-doctor-") as folder:
         problems = cluster.collect(Path(folder))
-        empty: list[str] = []
-        sizes: list[int] = []
-        for node in cluster.nodes:
-            log = Path(folder) / node.name / cluster.command(node).log
-            size = log.stat().st_size if log.is_file() else 0
-            sizes.append(size)
-            if not size:
-                empty.append(node.name)
+        files = {node.name: Path(folder) / node.name / cluster.command(node).log for node in cluster.nodes}
+        sizes = {name: log.stat().st_size if log.is_file() else 0 for name, log in files.items()}
+        empty = [name for name, size in sizes.items() if not size]
         election_log = cluster.system.election_log
         election_logs = [Path(folder) / node.name / election_log for node in cluster.nodes]
         unread = election_log and not any(map(_has_elections, election_logs))
@@ -189,7 +177,7 @@ def logs(cluster: ExaminedCluster) -> Iterator[CheckResult]:
             "or into node.log_dir under the name in Command.log",
         )
     else:
-        yield good("logs", f"logs are collected ({sum(sizes):,} bytes)")
+        yield good("logs", f"logs are collected ({sum(sizes.values()):,} bytes)")
         if cluster.system.traces(cluster.nodes[0]):
             yield good("logs", "event traces are collected: evidence level L3")
 

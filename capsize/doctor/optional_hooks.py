@@ -13,7 +13,7 @@ from functools import partial
 from capsize.cluster.agent.polling import attempts
 from capsize.cluster.node import Node
 from capsize.doctor.check_result import CheckResult, bad, good, note, skipped
-from capsize.doctor.coverage import why_missing
+from capsize.doctor.coverage import require, why_missing
 from capsize.doctor.examined_cluster import TRIES, ExaminedCluster, tried
 from capsize.nemesis.cluster_admin import ClusterAdmin
 
@@ -28,10 +28,7 @@ SHORT_LOG = (
 
 def members(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     """Check that members() lists every node, and that a node can be removed and added again."""
-    has = cluster.system.capabilities()
-    if "members" not in has:
-        yield skipped("members", why_missing(cluster.system, ["members"]))
-        return
+    require(cluster.system, "members")
     voters = cluster.voters()
     names = {node.name for node in voters}
     # In some systems, a node that has just started does not vote at once.
@@ -42,7 +39,7 @@ def members(cluster: ExaminedCluster) -> Iterator[CheckResult]:
             expected = ", ".join(sorted(names))
             yield bad("members", f"members({node.name}) says {', '.join(sorted(members))}; expected {expected}")
             return
-    if not {"add_member", "remove_member"} <= has or len(names) < 3:
+    if not {"add_member", "remove_member"} <= cluster.system.capabilities() or len(names) < 3:
         yield good("members", "every node lists all members")
         return
     admin, gone = ClusterAdmin(cluster), _not_the_leader(cluster)
@@ -93,10 +90,7 @@ def _bases(cluster: ExaminedCluster) -> dict[str, int]:
 
 def transfer(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     """Check that the leader hands over to the given node."""
-    has = cluster.system.capabilities()
-    if not {"transfer_leadership", "status"} <= has:
-        yield skipped("transfer", why_missing(cluster.system, ["status", "transfer_leadership"]))
-        return
+    require(cluster.system, "status", "transfer_leadership")
     if len(cluster.nodes) < 2:
         yield skipped("transfer", "needs two nodes")
         return
@@ -129,10 +123,7 @@ def _ask_to_hand_over(cluster: ExaminedCluster) -> tuple[Node, Node] | None:
 
 def failpoints(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     """Check that every failpoint can be armed and disarmed, and that unknown ones are refused."""
-    has = cluster.system.capabilities()
-    if not {"failpoints", "arm"} <= has:
-        yield skipped("failpoints", why_missing(cluster.system, ["failpoints", "arm"]))
-        return
+    require(cluster.system, "failpoints", "arm")
     node, names = cluster.nodes[0], cluster.system.failpoints()
     if not names:
         yield bad("failpoints", "failpoints() is empty; remove the hook")
@@ -146,11 +137,8 @@ def failpoints(cluster: ExaminedCluster) -> Iterator[CheckResult]:
                 raise
             node.signal(signal.SIGCONT)
             cluster.system.arm(node, name, "off")
-    try:
+    with contextlib.suppress(Exception):  # expected, whatever it raises
         cluster.system.arm(node, "capsize-no-such-failpoint", "crash")
-    except Exception:  # expected, whatever it raises
-        pass
-    else:
         yield bad("failpoints", "arm() accepted a failpoint that does not exist; it must raise an exception")
         return
     cluster.write(cluster.key(), cluster.number())
@@ -159,9 +147,7 @@ def failpoints(cluster: ExaminedCluster) -> Iterator[CheckResult]:
 
 def dump_log(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     """Check that the log of a stopped node can be read: indexes grow one by one, terms never fall."""
-    if "dump_log" not in cluster.system.capabilities():
-        yield skipped("dump-log", why_missing(cluster.system, ["dump_log"]))
-        return
+    require(cluster.system, "dump_log")
     for _ in range(3):
         cluster.write(cluster.key(), cluster.number())
     cluster.kill_all()

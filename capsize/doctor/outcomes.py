@@ -47,15 +47,8 @@ def answers(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     if absent is not None:
         odd = True
         yield bad("answers", f"a key that was never written returns {absent!r}; expected None")
-    others: tuple[tuple[str, Value], ...] = (
-        ("cas", (1, 2)),
-        ("put", 1),
-        ("get", None),
-        ("delete", None),
-        ("append", 1),
-        ("incr", 1),
-    )
-    for f, argument in others:
+    others: dict[str, Value] = {"cas": (1, 2), "put": 1, "get": None, "delete": None, "append": 1, "incr": 1}
+    for f, argument in others.items():
         try:
             op = Invocation(f, cluster.key(), argument)
             if f == "cas" and f not in cluster.system.lacks:
@@ -86,7 +79,7 @@ def answers(cluster: ExaminedCluster) -> Iterator[CheckResult]:
         odd = True
         yield bad("answers", f"lacks names {claimed}, but the system has it")
     if not odd:
-        silent = ", ".join(f for f, _ in others if f not in known and f not in lacks)
+        silent = ", ".join(f for f in others if f not in known and f not in lacks)
         more = f"; name the others in lacks, or hunts will use them: {silent}" if silent else ""
         yield good("answers", f"values come back unchanged; operations: {', '.join(known)}{more}")
 

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from capsize.doctor.check_result import CheckResult, bad, good, note, skipped
-from capsize.doctor.coverage import why_missing
+from capsize.doctor.coverage import require
 from capsize.doctor.examined_cluster import ExaminedCluster
 from capsize.history.clock import MonotonicClock
 from capsize.nemesis.active import ActiveFaults
@@ -33,9 +33,7 @@ def restore(cluster: ExaminedCluster) -> Iterator[CheckResult]:
 
 def _recover(cluster: ExaminedCluster, fault: Fault, advice: str) -> Iterator[CheckResult]:
     check = fault.word
-    if not fault.hooks <= cluster.system.capabilities():
-        yield skipped(check, why_missing(cluster.system, fault.hooks))
-        return
+    require(cluster.system, *fault.hooks)
     if len(cluster.nodes) < fault.least_nodes:
         yield skipped(check, f"it needs {fault.least_nodes} nodes")
         return

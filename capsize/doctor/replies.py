@@ -6,7 +6,6 @@ The same requests go to a node that serves, to the other nodes, and to the first
 from __future__ import annotations
 
 import re
-import signal
 import time
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import closing, suppress
@@ -18,7 +17,7 @@ from capsize.checker.spec.text import json_text
 from capsize.cluster.loading.declarative import DescribedSystem
 from capsize.cluster.node import Node
 from capsize.doctor.check_result import CheckResult, bad, good, note, skipped
-from capsize.doctor.examined_cluster import ExaminedCluster
+from capsize.doctor.examined_cluster import ExaminedCluster, paused
 from capsize.doctor.leadership import ELECTION_S
 from capsize.doctor.workload_cluster import WorkloadCluster
 from capsize.errors import AdapterError
@@ -147,19 +146,13 @@ class Experiment:
         """Pause all other nodes, and send commands to the leader until it has noticed that."""
         cluster, sent = self._cluster, list[Sent]()
         others = [node for node in cluster.nodes if node is not self._leader]
-        with cluster.worker(self._leader) as worker:
-            try:
-                for node in others:
-                    node.signal(signal.SIGSTOP)
-                deadline = time.monotonic() + NO_QUORUM_S + cluster.timeout_s
-                while len(sent) < NO_QUORUM_REQUESTS and time.monotonic() < deadline:
-                    for op in self._each_kind():
-                        if time.monotonic() < deadline:
-                            sent.append(worker.send(op))
-                            time.sleep(RETRY_S)
-            finally:
-                for node in others:
-                    node.signal(signal.SIGCONT)
+        with cluster.worker(self._leader) as worker, paused(others):
+            deadline = time.monotonic() + NO_QUORUM_S + cluster.timeout_s
+            while len(sent) < NO_QUORUM_REQUESTS and time.monotonic() < deadline:
+                for op in self._each_kind():
+                    if time.monotonic() < deadline:
+                        sent.append(worker.send(op))
+                        time.sleep(RETRY_S)
         self._wait_for_service()
         commands = [each for each in sent if each.op.f not in self._reads]
         if answered := [each for each in commands if each.outcome == "ok"]:

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import Any
+from collections.abc import Callable, Mapping
+from functools import cache
+from typing import Any, TypeVar, get_type_hints
+
+T = TypeVar("T")
 
 
 class JsonObject(dict[str, Any]):
@@ -31,6 +34,11 @@ class JsonObject(dict[str, Any]):
     def child(self, name: str) -> JsonObject:
         return JsonObject.of(self.get(name))
 
+    def read(self, kind: type[T], **given: Any) -> T:
+        """Return a dataclass. Each field that is not `given` is read under its own name, by its type."""
+        stored = {name: _READERS[hint](self, name) for name, hint in _hints(kind).items() if name not in given}
+        return kind(**stored, **given)
+
     def array(self, name: str) -> list[Any]:
         return list(value) if isinstance(value := self.get(name), list | tuple) else []
 
@@ -40,3 +48,17 @@ class JsonObject(dict[str, Any]):
     def children(self, name: str) -> list[JsonObject]:
         """Return the objects in an array."""
         return [JsonObject(item) for item in self.array(name) if isinstance(item, Mapping)]
+
+
+_READERS: Mapping[object, Callable[[JsonObject, str], Any]] = {
+    str: JsonObject.text,
+    str | None: lambda stored, name: stored.text(name) or None,
+    int: lambda stored, name: stored.whole(name) or 0,
+    int | None: JsonObject.whole,
+    float: lambda stored, name: stored.number(name) or 0.0,
+    bool: lambda stored, name: stored.get(name) is True,
+    tuple[str, ...]: lambda stored, name: tuple(stored.texts(name)),
+    tuple[int, ...]: lambda stored, name: tuple(stored.array(name)),
+    Mapping[str, Any]: JsonObject.child,
+}
+_hints: Callable[[Any], dict[str, Any]] = cache(get_type_hints)

@@ -25,15 +25,8 @@ from capsize.text.decoding import decode, describe
 if TYPE_CHECKING:
     from datetime import datetime
 
-RUN, HISTORY, SCHEDULE, VERDICT, REPORT, ISSUE, LOG = (
-    "run.json",
-    "history.jsonl",
-    "schedule.json",
-    "verdict.json",
-    "report.html",
-    "issue.md",
-    "capsize.log",
-)
+RUN, HISTORY, SCHEDULE = "run.json", "history.jsonl", "schedule.json"
+VERDICT, REPORT, ISSUE, LOG = "verdict.json", "report.html", "issue.md", "capsize.log"
 HISTORY_HEADER = b'{"capsize":"history","version":%d}\n' % VERSIONS[HISTORY]
 RAFT_LOG = "raft-log.jsonl"
 """The entries of a node's Raft log at the end of the run: one for each line, the oldest first."""

@@ -55,15 +55,7 @@ class ResultRow:
     @classmethod
     def from_json(cls, row: JsonObject) -> ResultRow:
         """Return what `asdict` wrote. A result that this release does not know counts as unknown."""
-        return cls(
-            row.text("name"),
-            next((each for each in Result if each == row.text("result")), Result.UNKNOWN),
-            seconds=row.number("seconds") or 0.0,
-            tries=row.whole("tries") or 0,
-            operations=row.whole("operations") or 0,
-            seed=row.whole("seed"),
-            **{key: row.text(key) or None for key in ("reason", "folder", "anomaly", "known_bug", "rule", "repeat")},
-        )
+        return row.read(cls, result=next((each for each in Result if each == row.text("result")), Result.UNKNOWN))
 
 
 @dataclass(frozen=True, slots=True)
@@ -127,22 +119,5 @@ class SuiteRecord:
     def from_json(cls, data: object) -> SuiteRecord:
         """Return what `write` wrote; damaged parts are left out."""
         stored = JsonObject.of(data)
-        return cls(
-            name=stored.text("name"),
-            system=stored.text("system"),
-            workload=stored.text("workload"),
-            seed=stored.whole("seed") or 0,
-            repeat=stored.text("repeat"),
-            started_at=stored.text("started_at"),
-            owner=stored.text("owner"),
-            campaign=stored.text("campaign") or None,
-            options={key: str(value) for key, value in stored.child("options").items()},
-            tests=tuple(map(ResultRow.from_json, stored.children("tests"))),
-            seconds=stored.number("seconds") or 0.0,
-            exit_code=stored.whole("exit_code"),
-            because=tuple(stored.texts("because")),
-            folder=stored.text("folder") or None,
-            checked=stored.text("checked"),
-            notes=tuple(stored.texts("notes")),
-            next=stored.text("next") or None,
-        )
+        options = {key: str(value) for key, value in stored.child("options").items()}
+        return stored.read(cls, options=options, tests=tuple(map(ResultRow.from_json, stored.children("tests"))))

@@ -79,19 +79,6 @@ class Facts:
         values = {name: value for name, value in asdict(self).items() if value not in (None, ())}
         return {name: list(value) if name in ("nodes", "hashes") else value for name, value in values.items()}
 
-    @classmethod
-    def from_json(cls, stored: JsonObject) -> Facts:
-        return cls(
-            kind=stored.text("kind") or None,
-            after=stored.text("after") or None,
-            nodes=tuple(stored.texts("nodes")),
-            term=stored.whole("term"),
-            index=stored.whole("index"),
-            time_ns=stored.whole("time_ns"),
-            summary=stored.text("summary") or None,
-            hashes=tuple(stored.texts("hashes")),
-        )
-
 
 @dataclass(frozen=True, slots=True)
 class Diagnosis:
@@ -115,11 +102,6 @@ class Diagnosis:
         if self.repeats:
             line["repeats"] = True
         return line
-
-    @classmethod
-    def from_json(cls, stored: JsonObject) -> Diagnosis:
-        kind, label, text = map(stored.text, ("kind", "label", "text"))
-        return cls(kind, label, text, stored.child("details"), stored.get("repeats") is True)
 
 
 @dataclass(frozen=True, slots=True)
@@ -242,14 +224,14 @@ class Verdict:
     def from_json(cls, data: object) -> Verdict:
         """Return the verdict from `to_json`'s output. A damaged axis is unknown; other damaged parts are left out."""
         stored = JsonObject.of(data)
-        axes = stored.child("axes")
+        axes, diagnosis = stored.child("axes"), tuple(each.read(Diagnosis) for each in stored.children("diagnosis"))
         return cls(
             checker=stored.text("checker"),
             axes={Axis(name): _finding(axes.child(name)) for name in axes if name in tuple(Axis)},
             anomalies=tuple(map(_anomaly, stored.children("anomalies"))),
             figures=stored.child("figures"),
             cause=stored.text("cause") or None,
-            diagnosis=tuple(map(Diagnosis.from_json, stored.children("diagnosis"))) if "diagnosis" in stored else None,
+            diagnosis=diagnosis if "diagnosis" in stored else None,
         )
 
 
@@ -272,6 +254,7 @@ def _finding(stored: JsonObject) -> Finding:
 
 
 def _anomaly(stored: JsonObject) -> Anomaly:
+    bug = stored.child("known_bug").read(BugReference)
     return Anomaly(
         stored.text("name") or "anomaly",
         tuple(stored.texts("because")),
@@ -279,14 +262,9 @@ def _anomaly(stored: JsonObject) -> Anomaly:
         tuple(stored.children("events")),
         stored.get("key"),
         stored.child("details"),
-        _bug_reference(stored.child("known_bug")),
-        Facts.from_json(stored.child("facts")) if "facts" in stored else None,
+        bug if bug.name else None,
+        stored.child("facts").read(Facts) if "facts" in stored else None,
     )
-
-
-def _bug_reference(stored: JsonObject) -> BugReference | None:
-    name = stored.text("name")
-    return BugReference(name, stored.text("title"), stored.text("link")) if name else None
 
 
 def _operation_to_json(op: Operation) -> dict[str, Any]:
@@ -304,21 +282,8 @@ def operation_of(stored: JsonObject) -> Operation:
     objects = stored.child("objects")
     key, value, result = (freeze(objects.get(name, stored.get(name))) for name in ("key", "value", "result"))
     outcome: Outcome = stored["outcome"] if stored.get("outcome") in OUTCOMES else "info"
-    return Operation(
-        stored.whole("process") or 0,
-        stored.text("f"),
-        key,
-        value,
-        stored.whole("call_ns") or 0,
-        stored.whole("return_ns"),
-        outcome,
-        result,
-        stored.whole("call") or 0,
-        stored.whole("ret"),
-        stored.text("node") or None,
-        stored.text("error") or None,
-        {name: freeze(fact) for name, fact in stored.child("meta").items()},
-    )
+    meta = {name: freeze(fact) for name, fact in stored.child("meta").items()}
+    return stored.read(Operation, key=key, value=value, outcome=outcome, result=result, meta=meta)
 
 
 def most_severe(values: Iterable[Validity]) -> Validity:

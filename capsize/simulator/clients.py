@@ -10,6 +10,7 @@ import itertools
 import random
 import zlib
 from collections.abc import Mapping
+from dataclasses import dataclass
 from typing import Any
 
 from capsize.history.operation import Operation, Outcome, freeze
@@ -33,27 +34,21 @@ NOT_LEADER: Mapping[str, Any] = {"not_leader": True}
 """The last item of a reply from a node that refuses because it does not lead."""
 
 
+@dataclass(eq=False, slots=True)
 class Request:
     """One request that waits for its answer."""
 
-    __slots__ = ("call_us", "client", "f", "follows_in", "id", "key", "node", "process", "tries", "value")
-
-    def __init__(
-        self,
-        id: str,
-        f: str,
-        key: str,
-        value: Any,
-        node: SimulatedNode,
-        call_us: int,
-        process: int,
-        client: SimulatedClient | None,
-    ) -> None:
-        self.id, self.f, self.key, self.value = id, f, key, value
-        self.node, self.call_us, self.process, self.client = node, call_us, process, client
-        self.tries = 0
-        self.follows_in: int | None = None
-        """The term in which its node was a follower when it was sent."""
+    id: str
+    f: str
+    key: str
+    value: Any
+    node: SimulatedNode
+    call_us: int
+    process: int
+    client: SimulatedClient | None = None
+    tries: int = 0
+    follows_in: int | None = None
+    """The term in which its node was a follower when it was sent."""
 
     @property
     def is_check(self) -> bool:
@@ -220,7 +215,7 @@ class Clients:
             if reader is new:
                 share **= 3  # it may return stale data until it has committed an entry
             if self.load.only is None or id in self.load.only:
-                request = Request(id, "read", "", None, reader, 0, next(self.processes), None)
+                request = Request(id, "read", "", None, reader, 0, next(self.processes))
                 self.world.after(int(share * ELECTION_READS_US), self._read_written, request)
 
     def _read_written(self, request: Request) -> Event | None:
@@ -239,7 +234,7 @@ class Clients:
         node = self.nodes[self._probes % len(self.nodes)]
         self.world.after(PROBE_INTERVAL_US, self._probe)
         id, process = f"probe.{self._probes}", next(self.processes)
-        return self.send(Request(id, "write", "probe", self._probes, node, self.world.now, process, None))
+        return self.send(Request(id, "write", "probe", self._probes, node, self.world.now, process))
 
     def check_node(self, node: SimulatedNode) -> None:
         """Send a write to this node, for a key of its own."""
@@ -249,13 +244,13 @@ class Clients:
         """Send a read, or a write of a new value, on behalf of a check."""
         self._probes += 1
         id, value, process = f"check.{self._probes}", self._probes if f == "write" else None, next(self.processes)
-        self.world.after(0, self.send, Request(id, f, CHECK_KEY + key, value, node, self.world.now, process, None))
+        self.world.after(0, self.send, Request(id, f, CHECK_KEY + key, value, node, self.world.now, process))
 
     def retry(self, f: str, attempt: int, *, key: str | None = None) -> None:
         """Send a request of this kind, by default for a key of its own, to each node in turn."""
         value = {"write": attempt, "cas": [None, attempt], "incr": 1}.get(f)
         node, process = self.nodes[attempt % len(self.nodes)], next(self.processes)
-        request = Request(f"again.{f}.{attempt}", f, key or f"again-{f}", value, node, self.world.now, process, None)
+        request = Request(f"again.{f}.{attempt}", f, key or f"again-{f}", value, node, self.world.now, process)
         self.world.after(0, self.send, request)
 
     def read_all(self, every_us: int) -> int:
@@ -264,7 +259,7 @@ class Clients:
         keys = dict.fromkeys(str(operation.key) for operation in self.history) if up else {}
         for index, key in enumerate(keys):
             node = up[index % len(up)]
-            request = Request(f"last.{key}", "read", key, None, node, 0, next(self.processes), None)
+            request = Request(f"last.{key}", "read", key, None, node, 0, next(self.processes))
             self.world.after(index * every_us, self._read, request)
         return len(keys)
 
@@ -275,18 +270,6 @@ class Clients:
 
 class SimulatedClient:
     """One client. It has a plan of its requests; those that come due while it waits for an answer are left out."""
-
-    __slots__ = (
-        "_clients",
-        "_count",
-        "_due_us",
-        "_every_us",
-        "_number",
-        "_per_group",
-        "_random",
-        "_samples",
-        "process",
-    )
 
     def __init__(self, number: int, clients: Clients) -> None:
         load = clients.load

@@ -23,26 +23,6 @@ RANDOM_TABLE_SIZE = 512
 class Disk:
     """Keeps batches until they are durable or lost."""
 
-    __slots__ = (
-        "_loose",
-        "_pending",
-        "_random_table",
-        "_seed",
-        "broken",
-        "damaged",
-        "data",
-        "failing",
-        "frozen",
-        "losses",
-        "lost",
-        "moves",
-        "range_ms",
-        "synced",
-        "syncs",
-        "waiting",
-        "written",
-    )
-
     def __init__(self, seed: str) -> None:
         self._seed, rng = seed, random.Random(seed)
         self._random_table = array("d", [rng.random() for _ in range(RANDOM_TABLE_SIZE)])
@@ -136,7 +116,7 @@ class Disk:
         self.lost = []
         if not self.broken:
             self._reach(self._reached())
-            rng, count = self._random(), len(self._loose)
+            rng, count = random.Random(f"{self._seed} {self.losses}"), len(self._loose)
             kept = [rng.random() < 0.5 for _ in range(count)] if reordered else [True] * rng.randint(0, count)
             kept += [False] * (count - len(kept))
             self.lost = [batch for batch, stays in zip(self._loose, kept, strict=True) if not stays]
@@ -144,9 +124,6 @@ class Disk:
             self._settle("")
         self._drop()
         self.losses += 1
-
-    def _random(self) -> random.Random:
-        return random.Random(f"{self._seed} {self.losses}")
 
     def _reached(self) -> int:
         """Return the last number that was executed: any from the first batch that waits for its turn."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
 from typing import Any
 
 from capsize.diagnosis.elections import Candidacy
@@ -41,108 +42,79 @@ class ArmedFailpoint:
         """The kinds of writes that were counted."""
 
 
+@dataclass(eq=False, repr=False, slots=True)
 class SimulatedNode:
     """One node of a run."""
 
-    __slots__ = (
-        "address",
-        "answer",
-        "answered_us",
-        "applied",
-        "armed",
-        "base_us",
-        "busy",
-        "candidacy",
-        "client_syncs",
-        "commit",
-        "configuration",
-        "configurations",
-        "disk",
-        "for_client",
-        "gone",
-        "held_down",
-        "id",
-        "inbox",
-        "incarnation",
-        "last_applied",
-        "name",
-        "number",
-        "paused",
-        "preempted_until_us",
-        "queue",
-        "rate",
-        "reported",
-        "role",
-        "since_us",
-        "skewed",
-        "state",
-        "steps_done",
-        "tick_for",
-        "ticked",
-        "ticking",
-        "traced",
-        "unannounced",
-        "up",
-        "wake",
-    )
+    number: int
+    name: str
+    id: int
+    disk: Disk
+    address: int
+    """Only used in runs with addresses."""
+    up: bool = False
+    paused: bool = False
+    busy: bool = False
+    """Whether the effects of an answer are being executed."""
+    gone: bool = False
+    """Whether it must not boot again."""
+    held_down: bool = False
+    """Whether a fault keeps it from booting."""
+    incarnation: int = 0
+    """Number of its boots."""
+    inbox: list[Any] = field(default_factory=list[Any])
+    """Messages that wait until it is free: from, data, from, data …"""
+    queue: deque[tuple[Any, ...]] = field(default_factory=deque[tuple[Any, ...]])
+    """Other events that wait."""
+    for_client: bool = False
+    """Whether what it does now follows from a client's request; only known if the run is recorded."""
+    client_syncs: set[Any] = field(default_factory=set[Any])
+    """The tokens of syncs that followed from a client's request."""
+    answer: Mapping[str, Any] = field(default_factory=dict[str, Any])
+    """The latest answer of its core."""
+    answered_us: int = 0
+    """When its core answered."""
+    steps_done: int = 0
+    """How many effects of the answer were certainly executed."""
+    armed: list[ArmedFailpoint] = field(default_factory=list[ArmedFailpoint])
+    state: NodeState = field(default_factory=NodeState)
+    """Its term and role, as its core reported them."""
+    role: str | None = None
+    preempted_until_us: int = -1
+    """Until then one of its threads is stopped, so the state that its core reports may be stale."""
+    reported: Mapping[str, Any] = field(default_factory=dict[str, Any])
+    """The latest `state` of its core."""
+    configuration: Configuration | None = None
+    """The members, if its core has reported them in this incarnation."""
+    configurations: list[Configuration] = field(default_factory=list[Configuration])
+    """Those that it has had since its role changed, or since it last committed entries as the leader."""
+    unannounced: bool = False
+    """Whether it leads a new term in which it has sent nothing: a single voter can, before it syncs the term."""
+    candidacy: Candidacy | None = None
+    """What it heard since it became a candidate, if it is one."""
+    ticked: bool = False
+    """Whether it answers a tick now."""
+    commit: int | None = None
+    last_applied: int | None = None
+    """The last index that it applied in this incarnation, as far as its core reported it."""
+    applied: list[dict[str, Any]] = field(default_factory=list[dict[str, Any]])
+    """Entries that it applied, and that are not in the trace yet."""
+    traced: int = 0
+    """The number of trace events of this incarnation."""
+    wake: int = 0
+    ticking: bool = False
+    tick_for: int = 0
+    """When it wants its next tick, in its own time; whether one is queued, and for which time."""
+    rate: float = 1.0
+    base_us: int = 0
+    since_us: int = 0
+    skewed: bool = False
+    """If `skewed`, its clock showed `base_us` at `since_us`, and runs at `rate` since then."""
 
-    def __init__(self, number: int, handle: int, seed: int) -> None:
-        self.number, self.name, self.id = number, f"n{number}", handle + number
-        self.disk = Disk(f"{seed} disk {number}")
-        self.up = self.paused = False
-        self.busy = False
-        """Whether the effects of an answer are being executed."""
-        self.gone = False
-        """Whether it must not boot again."""
-        self.held_down = False
-        """Whether a fault keeps it from booting."""
-        self.incarnation = 0
-        """Number of its boots."""
-        self.inbox: list[Any] = []
-        """Messages that wait until it is free: from, data, from, data …"""
-        self.queue: deque[tuple[Any, ...]] = deque()
-        """Other events that wait."""
-        self.for_client = False
-        """Whether what it does now follows from a client's request; only known if the run is recorded."""
-        self.client_syncs: set[Any] = set()
-        """The tokens of syncs that followed from a client's request."""
-        self.answer: Mapping[str, Any] = {}
-        """The latest answer of its core."""
-        self.answered_us = 0
-        """When its core answered."""
-        self.steps_done = 0
-        """How many effects of the answer were certainly executed."""
-        self.armed: list[ArmedFailpoint] = []
-        self.state = NodeState()
-        """Its term and role, as its core reported them."""
-        self.role: str | None = None
-        self.preempted_until_us = -1
-        """Until then one of its threads is stopped, so the state that its core reports may be stale."""
-        self.reported: Mapping[str, Any] = {}
-        """The latest `state` of its core."""
-        self.configuration: Configuration | None = None
-        """The members, if its core has reported them in this incarnation."""
-        self.configurations: list[Configuration] = []
-        """Those that it has had since its role changed, or since it last committed entries as the leader."""
-        self.address = number + MAX_NODES
-        """Only used in runs with addresses."""
-        self.unannounced = False
-        """Whether it leads a new term in which it has sent nothing: a single voter can, before it syncs the term."""
-        self.candidacy: Candidacy | None = None
-        """What it heard since it became a candidate, if it is one."""
-        self.ticked = False
-        """Whether it answers a tick now."""
-        self.commit: int | None = None
-        self.last_applied: int | None = None
-        """The last index that it applied in this incarnation, as far as its core reported it."""
-        self.applied: list[dict[str, Any]] = []
-        """Entries that it applied, and that are not in the trace yet."""
-        self.traced = 0
-        """The number of trace events of this incarnation."""
-        self.wake, self.ticking, self.tick_for = 0, False, 0
-        """When it wants its next tick, in its own time; whether one is queued, and for which time."""
-        self.rate, self.base_us, self.since_us, self.skewed = 1.0, 0, 0, False
-        """If `skewed`, its clock showed `base_us` at `since_us`, and runs at `rate` since then."""
+    @classmethod
+    def new(cls, number: int, handle: int, seed: int) -> SimulatedNode:
+        """Return a node that has never booted."""
+        return cls(number, f"n{number}", handle + number, Disk(f"{seed} disk {number}"), number + MAX_NODES)
 
     def start(self) -> None:
         """Begin a new incarnation."""

@@ -85,7 +85,9 @@ class World:
         self.settings, self.about, self._handle = settings, about, handle
         self.now = 0
         self.events_answered = 0
-        self.nodes = {number: SimulatedNode(number, handle, settings.seed) for number in range(1, settings.nodes + 1)}
+        self.nodes = {
+            number: SimulatedNode.new(number, handle, settings.seed) for number in range(1, settings.nodes + 1)
+        }
         self.in_service = list(self.nodes.values())
         """The nodes that are not retired."""
         self.network = Network(
@@ -202,7 +204,7 @@ class World:
     def add_node(self) -> SimulatedNode:
         """Start a node with an unused number and an empty disk."""
         number = len(self.nodes) + 1
-        node = self.nodes[number] = SimulatedNode(number, self._handle, self.settings.seed)
+        node = self.nodes[number] = SimulatedNode.new(number, self._handle, self.settings.seed)
         self.in_service.append(node)
         self.start(node)
         return node

@@ -62,20 +62,7 @@ class Fit:
 
     @classmethod
     def from_json(cls, stored: JsonObject) -> Fit:
-        return cls(
-            assumption=stored.text("assumption"),
-            size=stored.whole("size") or 0,
-            operations=tuple(stored.array("operations")),
-            nodes=tuple(stored.texts("nodes")),
-            minimal=stored.get("minimal") is True,
-            unique=stored.get("unique") is True,
-            narrow=stored.get("narrow") is True,
-            is_overtaken=stored.get("is_overtaken") is True,
-            as_leader=stored.get("as_leader") is True,
-            contradicted=stored.whole("contradicted"),
-            differing=tuple(stored.array("differing")),
-            returns=tuple(Return(*times) for times in stored.array("returns")),
-        )
+        return stored.read(cls, returns=tuple(Return(*times) for times in stored.array("returns")))
 
 
 @dataclass(frozen=True, slots=True)
@@ -115,16 +102,7 @@ class Attempt:
 
     @classmethod
     def from_json(cls, stored: JsonObject) -> Attempt:
-        return cls(
-            fits=tuple(map(Fit.from_json, stored.children("fits"))),
-            undecided=tuple(stored.texts("undecided")),
-            keys=stored.whole("keys") or 0,
-            whole=stored.get("whole") is True,
-            steps=stored.whole("steps") or 0,
-            not_tried=stored.text("not_tried"),
-            skipped=tuple(stored.texts("skipped")),
-            stands_out=stored.get("stands_out") is True,
-        )
+        return stored.read(cls, fits=tuple(map(Fit.from_json, stored.children("fits"))))
 
 
 def _with_lists(value: Any) -> Any:

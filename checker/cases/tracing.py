@@ -81,12 +81,6 @@ class Tracer:
             after = self.machine.successors(after, Request(self._time_steps[FINISH_STEP], {"count": 0}, {}), ANY)[0]
         return Transition(case, after, timers)
 
-    def transitions(self, state: State, request: Request, answer: Any) -> Iterator[Transition]:
-        """Yield the ways through a call that give this answer, which is `ANY` if it was lost."""
-        for branch, lines in self.branches(state, request):
-            for _, after in self.machine.matching(state, [branch], answer):
-                yield self.finish(state, branch, lines, after)
-
     def _with_tracing(self, method: Method) -> Method:
         @functools.wraps(method.function)
         def traced(instance: object, /, **arguments: Any) -> Any:

@@ -88,10 +88,6 @@ class InvariantChecker:
         self._on_state = self._handlers_for("state")
 
     @property
-    def events(self) -> int:
-        return self.cluster.events
-
-    @property
     def broken(self) -> int:
         return sum(invariant.broken for invariant in self.invariants)
 
@@ -160,7 +156,7 @@ class InvariantChecker:
         """Return the verdict on all events fed so far."""
         checks = {invariant.id: invariant.checks for invariant in self.invariants if invariant.checks}
         figures: dict[str, Any] = {
-            "events": self.events,
+            "events": self.cluster.events,
             "nodes": sorted(self.cluster.replicas),
             "judged": checks,
             "not_judged": {

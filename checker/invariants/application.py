@@ -5,12 +5,12 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import NamedTuple
 
-from capsize.checker.invariants.invariant import Invariant
+from capsize.checker.invariants.invariant import Invariant, by_node, fresh
 from capsize.checker.invariants.reason import Hash
 from capsize.history.verdict import Facts
 from capsize.text.joining import joined
 from capsize.trace.events import Entry, TraceEvent
-from capsize.trace.replica import Remembered, Replica, TracedCluster, changed_state, same
+from capsize.trace.replica import Remembered, Replica, changed_state, same
 
 DISORDER = {
     "snapshot": "snapshot-beyond-applied",
@@ -28,10 +28,7 @@ class AppliedAgreement(Invariant):
     title = "State Machine Safety"
     source = "Raft paper §5.4.3, Figure 3"
     needs = "apply events with their entry"
-
-    def __init__(self, cluster: TracedCluster) -> None:
-        super().__init__(cluster)
-        self.applied: dict[int, tuple[Entry, Remembered]] = {}
+    applied: dict[int, tuple[Entry, Remembered]] = fresh(dict)
 
     def on_apply(self, event: TraceEvent, replica: Replica) -> None:
         for entry in event.entries():
@@ -77,10 +74,7 @@ class ApplyOrder(Invariant):
     title = "entries are applied in log order, once"
     source = "Raft paper §5.3, Figure 2 (lastApplied)"
     needs = "apply events with their entry"
-
-    def __init__(self, cluster: TracedCluster) -> None:
-        super().__init__(cluster)
-        self.at: dict[str, tuple[int, TraceEvent]] = self.of_nodes({})
+    at: dict[str, tuple[int, TraceEvent]] = by_node()
 
     def on_recover(self, event: TraceEvent, replica: Replica) -> None:
         if event.state.applied is not None:
@@ -109,9 +103,8 @@ class ApplyOrder(Invariant):
         for entry in event.entries():
             before = self.at.get(event.node)
             snapshot = (event.state.base or (0, 0))[0]
-            if (
-                before is not None and not before[0] < snapshot == entry.index - 1
-            ):  # a snapshot was installed without an event
+            # A snapshot may have been installed without an event.
+            if before is not None and not before[0] < snapshot == entry.index - 1:
                 self.checks += 1
                 if entry.index <= before[0] or (entry.index > before[0] + 1 and replica.writes("apply")):
                     again = entry.index <= before[0]
@@ -183,14 +176,11 @@ class ReplicaDeterminism(Invariant):
     title = "replicated state machines are deterministic"
     source = "Raft paper §2; thesis §2.1"
     needs = "state hashes in apply events"
-
-    def __init__(self, cluster: TracedCluster) -> None:
-        super().__init__(cluster)
-        self.hashes: dict[int, Known] = {}
-        self.since: dict[str, str] = self.of_nodes({})
-        """By node whose data was replaced since its hash last agreed with another's, the kind of a difference."""
-        self.agreed: dict[str, int] = self.of_nodes({})
-        """By node, the last index at which its hash was the first one known."""
+    hashes: dict[int, Known] = fresh(dict)
+    since: dict[str, str] = by_node()
+    """By node whose data was replaced since its hash last agreed with another's, the kind of a difference."""
+    agreed: dict[str, int] = by_node()
+    """By node, the last index at which its hash was the first one known."""
 
     def _compare(self, index: int, event: TraceEvent, entry: Entry | None = None) -> None:
         if event.h is None:
@@ -284,13 +274,10 @@ class Session(Invariant):
     title = "each request takes effect once"
     source = "Raft paper §8; thesis §6.3"
     needs = "apply events whose entries name client and sequence number, and state hashes"
-
-    def __init__(self, cluster: TracedCluster) -> None:
-        super().__init__(cluster)
-        self.first: dict[tuple[str, int], tuple[int, Remembered]] = {}
-        self.hash_before: dict[str, tuple[int, str | None]] = self.of_nodes({})
-        """By node, the last applied index and the state hash after it."""
-        self.again: dict[tuple[int, str, int], Again] = {}
+    first: dict[tuple[str, int], tuple[int, Remembered]] = fresh(dict)
+    hash_before: dict[str, tuple[int, str | None]] = by_node()
+    """By node, the last applied index and the state hash after it."""
+    again: dict[tuple[int, str, int], Again] = fresh(dict)
 
     def on_apply(self, event: TraceEvent, replica: Replica) -> None:
         entries = event.entries()
@@ -346,5 +333,4 @@ class Session(Invariant):
     def on_snapshot_installed(self, event: TraceEvent, replica: Replica) -> None:
         self.hash_before[event.node] = event.state.applied or 0, event.h
 
-    def on_recover(self, event: TraceEvent, replica: Replica) -> None:
-        self.hash_before[event.node] = event.state.applied or 0, event.h
+    on_recover = on_snapshot_installed

@@ -6,9 +6,9 @@ breaks the rule in most runs, but rarely loses an entry.
 
 from __future__ import annotations
 
-from capsize.checker.invariants.invariant import Invariant
+from capsize.checker.invariants.invariant import Invariant, by_node
 from capsize.trace.events import TraceEvent
-from capsize.trace.replica import Replica, TracedCluster, majority_of, same
+from capsize.trace.replica import Replica, majority_of, same
 
 
 class LeaderCompleteness(Invariant):
@@ -19,10 +19,7 @@ class LeaderCompleteness(Invariant):
     title = "Leader Completeness"
     source = "Raft paper §5.4.3, Figure 3"
     needs = "become_leader, append and commit events"
-
-    def __init__(self, cluster: TracedCluster) -> None:
-        super().__init__(cluster)
-        self.leading: dict[str, TraceEvent] = self.of_nodes({})
+    leading: dict[str, TraceEvent] = by_node()
 
     def _compare(self, election: TraceEvent, replica: Replica, index: int) -> bool:
         known = self.cluster.committed.get(index)
@@ -109,11 +106,8 @@ class CommittedStays(Invariant):
     source = "Raft paper §5.4.3, Figure 3"
     needs = "commit and append events"
     receives = frozenset({"AE", "IS"})
-
-    def __init__(self, cluster: TracedCluster) -> None:
-        super().__init__(cluster)
-        self.compared: dict[str, tuple[int, int]] = self.of_nodes({})
-        """By node, a leader's term and the last index up to which that leader's messages compared both logs."""
+    compared: dict[str, tuple[int, int]] = by_node()
+    """By node, a leader's term and the last index up to which that leader's messages compared both logs."""
 
     def on_recv(self, event: TraceEvent, replica: Replica) -> None:
         message = event.msg

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from capsize.checker.invariants.invariant import Invariant
+from capsize.checker.invariants.invariant import Invariant, by_node, fresh
 from capsize.trace.events import Entry, Position, TraceEvent
-from capsize.trace.replica import Replica, TracedCluster
+from capsize.trace.replica import Replica
 
 Voters = tuple[str, ...]
 
@@ -35,17 +35,14 @@ class Configurations(Invariant):
     title = "membership changes"
     source = "thesis §4.1, and its correction of 2015 (the leader's own term first)"
     needs = "configuration entries in append events, and the configuration in the node's state"
-
-    def __init__(self, cluster: TracedCluster) -> None:
-        super().__init__(cluster)
-        self.stacks: dict[str, list[Used]] = self.of_nodes({})
-        """By node, the configurations in its log with known voters, newest last."""
-        self.pending: dict[str, TraceEvent] = self.of_nodes({})
-        """By node, a log change after which no event has yet shown which configuration it uses."""
-        self.agreed: dict[Position, Used] = {}
-        """By (index, term), the voters that the first node read from that entry."""
-        self.when_applied: dict[str, bool] = {}
-        """By node, True if it uses configurations once applied, False if once appended; missing if not known yet."""
+    stacks: dict[str, list[Used]] = by_node()
+    """By node, the configurations in its log with known voters, newest last."""
+    pending: dict[str, TraceEvent] = by_node()
+    """By node, a log change after which no event has yet shown which configuration it uses."""
+    agreed: dict[Position, Used] = fresh(dict)
+    """By (index, term), the voters that the first node read from that entry."""
+    when_applied: dict[str, bool] = fresh(dict)
+    """By node, True if it uses configurations once applied, False if once appended; missing if not known yet."""
 
     def on_recover(self, event: TraceEvent, replica: Replica) -> None:
         state = event.state
@@ -159,9 +156,7 @@ class Configurations(Invariant):
         if event.node in self.pending:
             self._settle(event, replica)
 
-    def on_recv(self, event: TraceEvent, replica: Replica) -> None:
-        if event.node in self.pending:
-            self._settle(event, replica)
+    on_recv = on_send
 
     def _settle(self, event: TraceEvent, replica: Replica) -> None:
         """Compare the configuration in use with the newest one in the log, after the node has changed its log."""

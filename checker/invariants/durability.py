@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
-from capsize.checker.invariants.invariant import Invariant
+from capsize.checker.invariants.invariant import Invariant, by_node
 from capsize.trace.causality import VOTE_SHOWN
 from capsize.trace.events import TraceEvent
-from capsize.trace.replica import Replica, TracedCluster
+from capsize.trace.replica import Replica
 
 PROMISES = frozenset({"RV", "RVR", "AE", "AER", "IS", "ISR"})
 """Messages that bind their sender to its term. Others (pre-votes, forwarded requests) may carry a volatile term."""
@@ -23,10 +23,7 @@ class Monotonic(Invariant):
     title = "terms, votes and commit indices only go forward"
     source = "Raft paper §5.1, Figure 2"
     needs = "term, vote or commit index in the node's state"
-
-    def __init__(self, cluster: TracedCluster) -> None:
-        super().__init__(cluster)
-        self.seen: dict[str, TraceEvent] = self.of_nodes({})
+    seen: dict[str, TraceEvent] = by_node()
 
     def on_state(self, event: TraceEvent, replica: Replica) -> None:
         before = self.seen.get(event.node)
@@ -77,14 +74,11 @@ class Recovery(Invariant):
     source = "Raft paper §5.1, Figure 2 (persistent state); thesis §3.8"
     needs = "recover events after messages that were sent"
     sends = PROMISES
-
-    def __init__(self, cluster: TracedCluster) -> None:
-        super().__init__(cluster)
-        self.term_sent: dict[str, TraceEvent] = self.of_nodes({})
-        self.votes: dict[str, TraceEvent] = self.of_nodes({})
-        self.promised: dict[str, tuple[int, int | None, TraceEvent]] = self.of_nodes({})
-        self.written: dict[str, tuple[int, int | None, TraceEvent]] = self.of_nodes({})
-        """By node, the end of the log on its disk at the last `persist` event."""
+    term_sent: dict[str, TraceEvent] = by_node()
+    votes: dict[str, TraceEvent] = by_node()
+    promised: dict[str, tuple[int, int | None, TraceEvent]] = by_node()
+    written: dict[str, tuple[int, int | None, TraceEvent]] = by_node()
+    """By node, the end of the log on its disk at the last `persist` event."""
 
     def on_persist(self, event: TraceEvent, replica: Replica) -> None:
         if event.x.get("what") == "log" and event.state.dur is not None:
@@ -139,7 +133,7 @@ class Recovery(Invariant):
             self.checks += 1
             if state.vote != candidate:
                 self.report(
-                    f"{node} restarted with {f'a vote for {state.vote}' if state.vote else 'no vote'} in term "
+                    f"{node} restarted with {vote_words(state.vote)} in term "
                     f"{state.term} after it had voted for {candidate} in the same term",
                     vote,
                     event,
@@ -230,11 +224,8 @@ class PersistBeforeSend(Invariant):
     source = "Raft paper §5.1, Figure 2 (persistent state); thesis §3.8"
     needs = "persist events, and sent votes or acknowledgements"
     sends = frozenset({"RV", "RVR", "AER", "ISR"})
-
-    def __init__(self, cluster: TracedCluster) -> None:
-        super().__init__(cluster)
-        self.snapshots: dict[str, int] = self.of_nodes({})
-        """By node, the last index of its durable snapshot since it recovered."""
+    snapshots: dict[str, int] = by_node()
+    """By node, the last index of its durable snapshot since it recovered."""
 
     def on_recover(self, event: TraceEvent, replica: Replica) -> None:
         self.snapshots[event.node] = (event.state.base or (0, 0))[0]

@@ -7,10 +7,10 @@ from __future__ import annotations
 
 from typing import Any
 
-from capsize.checker.invariants.invariant import Invariant
+from capsize.checker.invariants.invariant import Invariant, by_node, fresh
 from capsize.trace.causality import VOTE_SHOWN
 from capsize.trace.events import TraceEvent
-from capsize.trace.replica import Replica, TracedCluster
+from capsize.trace.replica import Replica
 
 TELLS_TERM = frozenset({"AE", "AER", "IS", "ISR", "RVR", "PVR", "TN"})
 
@@ -23,12 +23,9 @@ class ElectionSafety(Invariant):
     title = "Election Safety"
     source = "Raft paper §5.2, Figure 3"
     needs = "become_leader events"
-
-    def __init__(self, cluster: TracedCluster) -> None:
-        super().__init__(cluster)
-        self.leaders: dict[int, TraceEvent] = {}
-        self.restarted_in: dict[str, int] = self.of_nodes({})
-        """By node, its term after its last restart."""
+    leaders: dict[int, TraceEvent] = fresh(dict)
+    restarted_in: dict[str, int] = by_node()
+    """By node, its term after its last restart."""
 
     def on_recover(self, event: TraceEvent, replica: Replica) -> None:
         self.restarted_in[event.node] = event.state.term
@@ -66,13 +63,10 @@ class VoteOnce(Invariant):
     source = "Raft paper §5.2"
     needs = "vote_granted or become_candidate events, or sent vote replies"
     sends = frozenset({"RV", "RVR"})
-
-    def __init__(self, cluster: TracedCluster) -> None:
-        super().__init__(cluster)
-        self.votes: dict[str, dict[int, tuple[str, TraceEvent]]] = self.of_nodes({})
-        """By node and term."""
-        self.unsent: dict[str, list[tuple[int, str]]] = self.of_nodes({})
-        """By node, its votes (term, candidate) since it last sent one."""
+    votes: dict[str, dict[int, tuple[str, TraceEvent]]] = by_node()
+    """By node and term."""
+    unsent: dict[str, list[tuple[int, str]]] = by_node()
+    """By node, its votes (term, candidate) since it last sent one."""
 
     def _vote(self, event: TraceEvent, term: int, candidate: str, *, sent: bool = False) -> None:
         first, when = self.votes.setdefault(event.node, {}).setdefault(term, (candidate, event))
@@ -123,11 +117,8 @@ class LogTerms(Invariant):
     source = "Raft paper §5.4.1"
     needs = "append events, or vote_granted events with the vote requests received"
     receives = frozenset({"RV"})
-
-    def __init__(self, cluster: TracedCluster) -> None:
-        super().__init__(cluster)
-        self.requests: dict[str, dict[str, TraceEvent]] = self.of_nodes({})
-        """By node and candidate."""
+    requests: dict[str, dict[str, TraceEvent]] = by_node()
+    """By node and candidate."""
 
     def on_recv(self, event: TraceEvent, replica: Replica) -> None:
         self.requests.setdefault(event.node, {})[event.msg["from"]] = event
@@ -185,15 +176,12 @@ class ElectedByMajority(Invariant):
     source = "Raft paper §5.2"
     needs = "become_leader events with the configuration, and the vote replies received"
     receives = frozenset({"RVR", "PVR"})
-
-    def __init__(self, cluster: TracedCluster) -> None:
-        super().__init__(cluster)
-        self.votes: dict[str, dict[int, dict[str, TraceEvent]]] = self.of_nodes({})
-        """By candidate, term and voter."""
-        self.idle: dict[str, bool] = self.of_nodes({})
-        """By node, whether it has not been a candidate since its restart."""
-        self.beside: dict[str, set[str]] = self.of_nodes({})
-        """By candidate, the kinds of replies since its candidacy began that do not count as votes."""
+    votes: dict[str, dict[int, dict[str, TraceEvent]]] = by_node()
+    """By candidate, term and voter."""
+    idle: dict[str, bool] = by_node()
+    """By node, whether it has not been a candidate since its restart."""
+    beside: dict[str, set[str]] = by_node()
+    """By candidate, the kinds of replies since its candidacy began that do not count as votes."""
 
     def on_recv(self, event: TraceEvent, replica: Replica) -> None:
         message, node = event.msg, event.node
@@ -259,11 +247,8 @@ class VoteNotRefused(Invariant):
     needs = "vote requests received and vote replies sent"
     receives = frozenset({"RV"})
     sends = frozenset({"RVR"})
-
-    def __init__(self, cluster: TracedCluster) -> None:
-        super().__init__(cluster)
-        self.due: dict[str, dict[tuple[str, int], tuple[bool, TraceEvent]]] = self.of_nodes({})
-        """By voter, candidate and term: whether every such request deserved the vote when it arrived."""
+    due: dict[str, dict[tuple[str, int], tuple[bool, TraceEvent]]] = by_node(until_restart=True)
+    """By voter, candidate and term: whether every such request deserved the vote when it arrived."""
 
     def on_recv(self, event: TraceEvent, replica: Replica) -> None:
         message, state = event.msg, event.state
@@ -302,9 +287,6 @@ class VoteNotRefused(Invariant):
                 kind="vote-refused",
             )
 
-    def on_recover(self, event: TraceEvent, replica: Replica) -> None:
-        self.due.pop(event.node, None)
-
 
 class NewerTermTaken(Invariant):
     """I23: a server that receives a newer term adopts it before it receives the next message.
@@ -318,10 +300,7 @@ class NewerTermTaken(Invariant):
     title = "servers adopt newer terms"
     source = "Raft paper §5.1, Figure 2 (rules for all servers)"
     needs = "messages received, with the node's term"
-
-    def __init__(self, cluster: TracedCluster) -> None:
-        super().__init__(cluster)
-        self.newer: dict[str, TraceEvent] = self.of_nodes({})
+    newer: dict[str, TraceEvent] = by_node(until_restart=True)
 
     def on_recv(self, event: TraceEvent, replica: Replica) -> None:
         message, term = event.msg, event.state.term
@@ -339,6 +318,3 @@ class NewerTermTaken(Invariant):
         kind = message["type"]
         if kind in TELLS_TERM and message["term"] > term and not (kind == "PVR" and message.get("granted")):
             self.newer[event.node] = event
-
-    def on_recover(self, event: TraceEvent, replica: Replica) -> None:
-        self.newer.pop(event.node, None)

@@ -8,7 +8,7 @@ none, it counts as not checked.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, ClassVar, TypeVar
+from typing import Any, ClassVar, NamedTuple
 
 from capsize.checker.invariants.reason import Pieces, hashes_in, in_full, summarize
 from capsize.history.json_object import JsonObject
@@ -18,7 +18,24 @@ from capsize.trace.events import Entry, TraceEvent
 from capsize.trace.replica import Remembered, Replica, TracedCluster
 
 Handler = Callable[[TraceEvent, Replica], None]
-V = TypeVar("V")
+
+
+class _State(NamedTuple):
+    """Stands in the body of an invariant for an attribute that each instance gets anew."""
+
+    new: Callable[[], Any]
+    is_by_node: bool = False
+    until_restart: bool = False
+
+
+def fresh(new: Callable[[], Any]) -> Any:
+    """Declare an attribute that starts as `new()`."""
+    return _State(new)
+
+
+def by_node(*, until_restart: bool = False) -> Any:
+    """Declare a dict by node name. `forget` drops a node's entry; with `until_restart`, so does a `recover` event."""
+    return _State(dict, True, until_restart)
 
 
 class Invariant:
@@ -47,17 +64,21 @@ class Invariant:
         """By `kind` and `after`, how often each node violated the invariant."""
         self.missing: dict[str, set[str]] = {}
         """By node, the missing kinds of events that prevented a check."""
-        self._by_node: list[dict[str, Any]] = []
+        declared = {name: each for name, each in vars(type(self)).items() if isinstance(each, _State)}
+        for name, each in declared.items():
+            setattr(self, name, each.new())
+        self._by_node = [getattr(self, name) for name, each in declared.items() if each.is_by_node]
+        self._until_restart = [getattr(self, name) for name, each in declared.items() if each.until_restart]
 
     def handler(self, event: str, message: str | None = None) -> Handler | None:
         """Return the handler for an event and its message type, or None; "state" stands for every change of state."""
         wanted = self.sends if event == "send" else self.receives if event == "recv" else None
         return getattr(self, f"on_{event}", None) if wanted is None or message in wanted else None
 
-    def of_nodes(self, kept: dict[str, V]) -> dict[str, V]:
-        """Register `kept`, a dict by node name, so that `forget` drops a node's entry; return it."""
-        self._by_node.append(kept)
-        return kept
+    def on_recover(self, event: TraceEvent, replica: Replica) -> None:
+        """Drop what was kept until the node's restart."""
+        for kept in self._until_restart:
+            kept.pop(event.node, None)
 
     def forget(self, node: str) -> None:
         """Drop all data about a node, because it returned as a new server or its trace has a gap."""
@@ -95,8 +116,8 @@ class Invariant:
         proof = [event for event in events if event is not None]
         node = proof[-1].node if proof else None
         offenders = sorted({event.node for event in (proof if mutual else proof[-1:])})
-        by_node = self.violations.setdefault((kind, after), {})
-        if len(self.anomalies) < self.kept or not by_node:
+        counts = self.violations.setdefault((kind, after), {})
+        if len(self.anomalies) < self.kept or not counts:
             pieces = (reason,) if isinstance(reason, str) else reason
             if at_index is None:
                 at_index = next((piece.index for piece in pieces if isinstance(piece, Entry)), None)
@@ -115,7 +136,7 @@ class Invariant:
             because = (self.sentence(in_full(pieces)),)
             self.anomalies.append(Anomaly(self.name, because, events=stored, details=details, facts=facts))
         for offender in offenders:
-            by_node[offender] = by_node.get(offender, 0) + 1
+            counts[offender] = counts.get(offender, 0) + 1
 
     def sentence(self, because: str) -> str:
         """Return `because` with the invariant that it violates, and its source."""

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from capsize.checker.invariants.invariant import Invariant
+from capsize.checker.invariants.invariant import Invariant, by_node
 from capsize.checker.invariants.reason import Read
 from capsize.trace.events import TraceEvent
-from capsize.trace.replica import Replica, TracedCluster
+from capsize.trace.replica import Replica
 from capsize.trace.rounds import Rounds
 
 MS = 1_000_000
@@ -30,20 +30,17 @@ class LeaseKept(Invariant):
     needs = "lease_ms in recover events, with the messages received"
     receives = frozenset({"AE", "IS", "RV", "AER", "ISR", "TN"})
     sends = frozenset({"AE", "IS", "RV"})
-
-    def __init__(self, cluster: TracedCluster) -> None:
-        super().__init__(cluster)
-        self.lease_ns: dict[str, int] = self.of_nodes({})
-        self.heard: dict[str, TraceEvent] = self.of_nodes({})
-        """By node, the latest message of a leader that it obeyed."""
-        self.chosen: dict[str, tuple[str, int]] = self.of_nodes({})
-        """By node, the last candidate that asked for its vote in a leadership transfer, and the term."""
-        self.called: dict[str, set[int]] = self.of_nodes({})
-        """By node, the terms in which a leader asked it to campaign."""
-        self.rounds: dict[str, Rounds] = self.of_nodes({})
-        """By leader, the rounds of its term."""
-        self.since: dict[str, TraceEvent] = self.of_nodes({})
-        """By leader, the beginning of the newest round that a majority answered."""
+    lease_ns: dict[str, int] = by_node()
+    heard: dict[str, TraceEvent] = by_node()
+    """By node, the latest message of a leader that it obeyed."""
+    chosen: dict[str, tuple[str, int]] = by_node()
+    """By node, the last candidate that asked for its vote in a leadership transfer, and the term."""
+    called: dict[str, set[int]] = by_node()
+    """By node, the terms in which a leader asked it to campaign."""
+    rounds: dict[str, Rounds] = by_node()
+    """By leader, the rounds of its term."""
+    since: dict[str, TraceEvent] = by_node()
+    """By leader, the beginning of the newest round that a majority answered."""
 
     def on_recover(self, event: TraceEvent, replica: Replica) -> None:
         lease_ms = event.x.get("lease_ms")

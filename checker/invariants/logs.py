@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from capsize.checker.invariants.invariant import Invariant
+from capsize.checker.invariants.invariant import Invariant, by_node, fresh
 from capsize.checker.invariants.reason import Hash
 from capsize.trace.events import Entry, TraceEvent
-from capsize.trace.replica import Remembered, Replica, TracedCluster
+from capsize.trace.replica import Remembered, Replica
 
 
 class LeaderAppendOnly(Invariant):
@@ -17,16 +17,10 @@ class LeaderAppendOnly(Invariant):
     source = "Raft paper §5.3, Figure 3"
     needs = "append events with the node's role"
     receives = frozenset({"AE"})
-
-    def __init__(self, cluster: TracedCluster) -> None:
-        super().__init__(cluster)
-        self.sent: dict[str, TraceEvent] = self.of_nodes({})
+    sent: dict[str, TraceEvent] = by_node(until_restart=True)
 
     def on_recv(self, event: TraceEvent, replica: Replica) -> None:
         self.sent[event.node] = event
-
-    def on_recover(self, event: TraceEvent, replica: Replica) -> None:
-        self.sent.pop(event.node, None)
 
     def on_truncate(self, event: TraceEvent, replica: Replica) -> None:
         self.checks += 1
@@ -99,10 +93,7 @@ class LogMatching(Invariant):
     title = "Log Matching"
     source = "Raft paper §5.3, Figure 3"
     needs = "append events"
-
-    def __init__(self, cluster: TracedCluster) -> None:
-        super().__init__(cluster)
-        self.entries: dict[tuple[int, int], tuple[Entry, int | None, Remembered]] = {}
+    entries: dict[tuple[int, int], tuple[Entry, int | None, Remembered]] = fresh(dict)
 
     def on_append(self, event: TraceEvent, replica: Replica) -> None:
         entries = event.entries()
@@ -115,8 +106,8 @@ class LogMatching(Invariant):
             if known is None:
                 known = self.entries[position] = entry, before, self.cluster.remember(event)
             first, first_before, when = known
+            self.checks += 1
             if when.event is not event:
-                self.checks += 1
                 if first.digest is not None and entry.digest is not None and first.digest != entry.digest:
                     self.report(
                         (
@@ -145,8 +136,6 @@ class LogMatching(Invariant):
                     )
                 elif first_before is None and before is not None:
                     self.entries[position] = (first, before, when)
-            else:
-                self.checks += 1
             before = entry.term
 
 
@@ -162,10 +151,7 @@ class TruncateOnConflict(Invariant):
     title = "truncation only on conflict"
     source = "Raft paper §5.3, Figure 2 (AppendEntries, receiver's step 3)"
     needs = "truncate events"
-
-    def __init__(self, cluster: TracedCluster) -> None:
-        super().__init__(cluster)
-        self.pending: dict[str, TraceEvent] = self.of_nodes({})
+    pending: dict[str, TraceEvent] = by_node(until_restart=True)
 
     def on_truncate(self, event: TraceEvent, replica: Replica) -> None:
         to = event.x.get("to", (event.state.last or (0, 0))[0])
@@ -225,16 +211,7 @@ class TruncateOnConflict(Invariant):
                 kind="truncated-without-conflict",
             )
 
-    def on_send(self, event: TraceEvent, replica: Replica) -> None:
-        if event.node in self.pending:
-            self._nothing_followed(event, replica)
-
-    def on_recv(self, event: TraceEvent, replica: Replica) -> None:
-        if event.node in self.pending:
-            self._nothing_followed(event, replica)
-
-    def on_recover(self, event: TraceEvent, replica: Replica) -> None:
-        self.pending.pop(event.node, None)
+    on_send = on_recv = _nothing_followed
 
 
 class FittingEntriesTaken(Invariant):
@@ -247,11 +224,8 @@ class FittingEntriesTaken(Invariant):
     needs = "AppendEntries received and refusals sent, with the log"
     receives = frozenset({"AE"})
     sends = frozenset({"AER"})
-
-    def __init__(self, cluster: TracedCluster) -> None:
-        super().__init__(cluster)
-        self.fitting: dict[str, dict[tuple[str, int, int], tuple[bool, TraceEvent]]] = self.of_nodes({})
-        """By node and (leader, term, previous index): whether all such messages fitted the log."""
+    fitting: dict[str, dict[tuple[str, int, int], tuple[bool, TraceEvent]]] = by_node(until_restart=True)
+    """By node and (leader, term, previous index): whether all such messages fitted the log."""
 
     def on_recv(self, event: TraceEvent, replica: Replica) -> None:
         message, state = event.msg, event.state
@@ -281,6 +255,3 @@ class FittingEntriesTaken(Invariant):
                 kind="matching-entries-refused",
                 at_index=message["idx"],
             )
-
-    def on_recover(self, event: TraceEvent, replica: Replica) -> None:
-        self.fitting.pop(event.node, None)

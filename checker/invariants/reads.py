@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections import deque
 
-from capsize.checker.invariants.invariant import Invariant
+from capsize.checker.invariants.invariant import Invariant, by_node
 from capsize.checker.invariants.reason import Read
 from capsize.trace.events import TraceEvent
-from capsize.trace.replica import Replica, TracedCluster
+from capsize.trace.replica import Replica
 
 
 class ReadIndex(Invariant):
@@ -29,19 +29,16 @@ class ReadIndex(Invariant):
     needs = "read_index or read_served events"
     receives = frozenset({"AER", "ISR", "AE", "IS", "RIR"})
     sends = frozenset({"AE", "IS", "RIR", "AER", "ISR"})
-
-    def __init__(self, cluster: TracedCluster) -> None:
-        super().__init__(cluster)
-        self.asked: dict[str, dict[tuple[str | None, str], deque[TraceEvent]]] = self.of_nodes({})
-        """By leader, then by the node whose client reads (None: the leader's own client) and the read's id. A request
-        that arrives twice is stored twice."""
-        self.rounds_sent: dict[str, tuple[int, int, TraceEvent]] = self.of_nodes({})
-        self.answered: dict[str, tuple[int, dict[str, int]]] = self.of_nodes({})
-        """By leader: its term, and the newest round that each other node answered in it."""
-        self.rounds_heard: dict[str, tuple[int, int]] = self.of_nodes({})
-        """By node, the term and number of the newest round that it has received since it recovered."""
-        self.confirmed: dict[str, dict[str, TraceEvent]] = self.of_nodes({})
-        """By node, the leader's confirmations of its clients' reads; of two for one read, that with the lower index."""
+    asked: dict[str, dict[tuple[str | None, str], deque[TraceEvent]]] = by_node()
+    """By leader, then by the node whose client reads (None: the leader's own client) and the read's id. A request
+    that arrives twice is stored twice."""
+    rounds_sent: dict[str, tuple[int, int, TraceEvent]] = by_node()
+    answered: dict[str, tuple[int, dict[str, int]]] = by_node()
+    """By leader: its term, and the newest round that each other node answered in it."""
+    rounds_heard: dict[str, tuple[int, int]] = by_node()
+    """By node, the term and number of the newest round that it has received since it recovered."""
+    confirmed: dict[str, dict[str, TraceEvent]] = by_node()
+    """By node, the leader's confirmations of its clients' reads; of two for one read, that with the lower index."""
 
     def on_recover(self, event: TraceEvent, replica: Replica) -> None:
         self.rounds_heard[event.node] = (0, 0)

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from capsize.checker.invariants.invariant import Invariant
+from capsize.checker.invariants.invariant import Invariant, by_node, fresh
 from capsize.trace.events import Entry, TraceEvent
-from capsize.trace.replica import Replica, TracedCluster
+from capsize.trace.replica import Replica
 
 
 class RefusedForGood(Invariant):
@@ -21,16 +21,13 @@ class RefusedForGood(Invariant):
     source = "Raft paper §8; thesis §6.3"
     needs = "client_reply events and received forwarded requests (FW), both with the attempt's id (rid)"
     receives = frozenset({"FW"})
-
-    def __init__(self, cluster: TracedCluster) -> None:
-        super().__init__(cluster)
-        self.refused: dict[str, dict[str, TraceEvent]] = self.of_nodes({})
-        """By the node that received the request, and the attempt's id."""
-        self.passed_on: dict[str, TraceEvent] = self.of_nodes({})
-        self.appended: dict[str, dict[str, Entry]] = self.of_nodes({})
-        """Entries of unanswered requests, by the node that received the request, and the attempt's id."""
-        self.left: list[tuple[Entry, TraceEvent]] = []
-        """Entries of refused requests that were already in a log, each with the refusal."""
+    refused: dict[str, dict[str, TraceEvent]] = by_node()
+    """By the node that received the request, and the attempt's id."""
+    passed_on: dict[str, TraceEvent] = by_node()
+    appended: dict[str, dict[str, Entry]] = by_node()
+    """Entries of unanswered requests, by the node that received the request, and the attempt's id."""
+    left: list[tuple[Entry, TraceEvent]] = fresh(list)
+    """Entries of refused requests that were already in a log, each with the refusal."""
 
     def on_client_reply(self, event: TraceEvent, replica: Replica) -> None:
         entry = self.appended.get(event.node, {}).pop(event.x.get("rid", ""), None)
@@ -58,8 +55,7 @@ class RefusedForGood(Invariant):
     def on_client_submit(self, event: TraceEvent, replica: Replica) -> None:
         self.passed_on[event.node] = event
 
-    def on_recv(self, event: TraceEvent, replica: Replica) -> None:
-        self.passed_on[event.node] = event
+    on_recv = on_client_submit
 
     def on_append(self, event: TraceEvent, replica: Replica) -> None:
         request = self.passed_on.pop(event.node, None)

@@ -7,6 +7,7 @@ for reads that go to the leader (`--stale_read 0`); `reads=linearizable` sets th
 from __future__ import annotations
 
 import hashlib
+import itertools
 import json
 from collections.abc import Mapping
 from pathlib import Path
@@ -77,27 +78,18 @@ class Antietcd(System):
     def command(self, node: Node) -> Command:
         host, port = node.listen("client")
         peers = ((peer.name, peer.reach("client", frm=node)) for peer in self.nodes)
-        argv = [
-            f"{node.install_dir}/node",
-            f"{node.install_dir}/node_modules/antietcd/antietcd-app.js",
-            "--ip",
-            host,
-            "--port",
-            str(port),
-            "--node_id",
-            node.name,
-            "--cluster_key",
-            "capsize",
-            "--cluster",
-            ",".join(f"{name}=http://{host}:{port}" for name, (host, port) in peers),
-            "--data",
-            f"{node.data_dir}/antietcd.gz",
-            "--stale_read",
-            str(int(self.stale)),
-            "--logs",
-            "cluster",
-        ]
-        return Command(tuple(argv))
+        settings = {
+            "--ip": host,
+            "--port": str(port),
+            "--node_id": node.name,
+            "--cluster_key": "capsize",
+            "--cluster": ",".join(f"{name}=http://{host}:{port}" for name, (host, port) in peers),
+            "--data": f"{node.data_dir}/antietcd.gz",
+            "--stale_read": str(int(self.stale)),
+            "--logs": "cluster",
+        }
+        program = f"{node.install_dir}/node", f"{node.install_dir}/node_modules/antietcd/antietcd-app.js"
+        return Command((*program, *itertools.chain(*settings.items())))
 
     def client(self, node: Node, process: int) -> Client:
         return AntietcdClient(node, by_value=self.by_value, refusals=self.refusals)

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field, replace
 
 from capsize.errors import Declined, in_words
 from capsize.nemesis.active import ActiveFaults, Errors
-from capsize.nemesis.fault import Fault, Plan, Probe, Situation, Skip, probe_until
+from capsize.nemesis.fault import Momentary, Plan, Probe, Situation, Skip, probe_until
 from capsize.supervisor import SupervisedThread
 
 REPORTED_WITHIN_S = 3.0
@@ -26,20 +26,7 @@ class SnapshotNotes:
 
 
 @dataclass(frozen=True)
-class AdminRequest(Fault):
-    """Base of requests that are over at once and need no heal."""
-
-    impairs = False
-
-    def heal(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
-        return {}
-
-    def heal_probe(self, plan: Plan, active: ActiveFaults) -> Probe:
-        return Probe(True, {})
-
-
-@dataclass(frozen=True)
-class TransferLeadership(AdminRequest):
+class TransferLeadership(Momentary):
     """Ask the leader to transfer leadership to a follower."""
 
     target: tuple[str, ...] | str = "follower"
@@ -48,11 +35,9 @@ class TransferLeadership(AdminRequest):
     hits = ("follower",)
     phase = 0.28
     beside_s = 0.5
+    impairs = False
+    min_nodes = 2
     hooks = frozenset({"status", "transfer_leadership"})
-
-    @property
-    def least_nodes(self) -> int:
-        return 2
 
     def plan(self, situation: Situation, rng: random.Random, active: ActiveFaults) -> Plan | Skip:
         if situation.leader is None:
@@ -93,13 +78,14 @@ class TransferLeadership(AdminRequest):
 
 
 @dataclass(frozen=True)
-class TakeSnapshot(AdminRequest):
+class TakeSnapshot(Momentary):
     """Make nodes take a snapshot and compact their log."""
 
     word = "snapshot"
     hits = ("leader", "one", "all")
     phase = 0.3
     beside_s = 2.5
+    impairs = False
     hooks = frozenset({"status", "snapshot"})
 
     def plan(self, situation: Situation, rng: random.Random, active: ActiveFaults) -> Plan | Skip:
@@ -119,7 +105,7 @@ class TakeSnapshot(AdminRequest):
         return Plan(able)
 
     def inject(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
-        refused = active.on_each(plan.targets, lambda name: active.admin.snapshot(name))
+        refused = active.on_each(plan.targets, active.admin.snapshot)
         if len(refused) == len(plan.targets):
             raise Declined(f"the system refused the snapshot: {'; '.join(refused.values())}")
         return {}

@@ -96,11 +96,8 @@ class DamageFile(StateFault):
             targets = situation.nodes
         free = [name for name in targets if not active.excused(name) and not active.busy_disk(name)]
         if not free:
-            return Skip(
-                f"{', '.join(plan.targets)} is down, or another fault already holds its disk",
-                passing=True,
-                by_fault=True,
-            )
+            reason = f"{', '.join(plan.targets)} is down, or another fault already holds its disk"
+            return Skip(reason, passing=True, by_fault=True)
         if self.destroys:
             free = _of_the_minority(free, active, rng, len(plan.targets))
             if not free:
@@ -196,10 +193,7 @@ class DamageInIsolation(DamageFile):
     """Base of the faults whose nodes are cut off from their peers until the heal."""
 
     needs = frozenset({"processes", "network"})
-
-    @property
-    def least_nodes(self) -> int:
-        return 3
+    min_nodes = 3
 
     def plan(self, situation: Situation, rng: random.Random, active: ActiveFaults) -> Plan | Skip:
         plan = super().plan(situation, rng, active)

@@ -106,20 +106,16 @@ class DiskFault(StateFault):
 
     def plan(self, situation: Situation, rng: random.Random, active: ActiveFaults) -> Plan | Skip:
         plan = super().plan(situation, rng, active)
-        if isinstance(plan, Plan):
-            free = tuple(name for name in plan.targets if not active.busy_disk(name))
-            if not free:
-                busy = active.busy_disk(plan.targets[0])
-                return Skip(
-                    f"another fault already holds the disk of {', '.join(plan.targets)} ({busy})",
-                    passing=True,
-                    by_fault=True,
-                )
-            users = active.notes(DiskUsers)
-            users.find(free, active)  # now, because the disks may not answer during the fault
-            users.find(active.names, active)
-            return Plan(free)
-        return plan
+        if isinstance(plan, Skip):
+            return plan
+        free = tuple(name for name in plan.targets if not active.busy_disk(name))
+        if not free:
+            disk = f"the disk of {', '.join(plan.targets)} ({active.busy_disk(plan.targets[0])})"
+            return Skip(f"another fault already holds {disk}", passing=True, by_fault=True)
+        users = active.notes(DiskUsers)
+        users.find(free, active)  # now, because the disks may not answer during the fault
+        users.find(active.names, active)
+        return Plan(free)
 
     def probe(self, plan: Plan, active: ActiveFaults) -> Probe:
         probe, users = self.probe_disks(plan, active), active.notes(DiskUsers)
@@ -345,6 +341,8 @@ class ReorderedPowerLoss(PowerLoss):
     seed: int = 0
     """Decides which writes are lost."""
 
+    mode: ClassVar[str] = "reordered"
+    """The crash states that the disk may be left in (docs/explanation/disks.md)."""
     word = "power-loss:reordered"
     short = ""
     needs = frozenset({"power", "fuse"})
@@ -353,11 +351,6 @@ class ReorderedPowerLoss(PowerLoss):
     @classmethod
     def draw(cls, rng: random.Random, nth: int) -> Fault:
         return cls(rng.choice(cls.hits), rng.getrandbits(32))
-
-    @property
-    def mode(self) -> str:
-        """The crash states that the disk may be left in (docs/explanation/disks.md)."""
-        return "reordered"
 
     def inject(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
         def pull_the_plug(node: Node) -> None:
@@ -376,33 +369,24 @@ class DirectoriesPowerLoss(ReorderedPowerLoss):
     """Like power-loss:reordered, but also lose unsynced new and renamed files."""
 
     word = "power-loss:directories"
+    mode = "directories"
     phase = 0.25
-
-    @property
-    def mode(self) -> str:
-        return "directories"
 
 
 class TotalPowerLoss(ReorderedPowerLoss):
     """Cut the power of all nodes at once, in the middle of a write."""
 
     word = "power-loss:all"
+    mode = "torn"
     hits = ("all",)
     phase = 0.27
-
-    @property
-    def mode(self) -> str:
-        return "torn"
 
 
 class RenamesPowerLoss(TotalPowerLoss):
     """Like power-loss:all, but also undo renames whose directory was not synced."""
 
     word = "power-loss:renames"
-
-    @property
-    def mode(self) -> str:
-        return "renames"
+    mode = "renames"
 
 
 preset(

@@ -15,7 +15,7 @@ from __future__ import annotations
 
 import random
 import threading
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from concurrent.futures import Future
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field, replace
@@ -50,6 +50,14 @@ class MembershipNotes:
     """The requests for changes that a scenario has begun without waiting."""
     joining: AbstractContextManager[object] = field(default_factory=threading.Lock)
     """Hold it while you add a member again."""
+
+
+def probe_wiped(names: Sequence[str], active: ActiveFaults) -> Probe:
+    """Probe whether these nodes have neither a process nor data."""
+    gone = probe_gone(names, active)
+    files = {node.name: node.run(["ls", "-A", node.data_dir]).out.split() for node in map(active.node, names)}
+    seen = {"processes": dict(gone.seen), "files_left": files, "data_destroyed": True}
+    return Probe(gone.holds and not any(files.values()), seen)
 
 
 class AnotherIsJoining(BackendError):
@@ -214,10 +222,7 @@ class RemoveMember(StateFault):
     hooks = frozenset({"members", "add_member", "remove_member"})
     claims = "members"
     heal_within_s = 25.0
-
-    @property
-    def least_nodes(self) -> int:
-        return 2
+    min_nodes = 2
 
     def plan(self, situation: Situation, rng: random.Random, active: ActiveFaults) -> Plan | Skip:
         voters = active.admin.voters()
@@ -313,13 +318,7 @@ class WipeAndRejoin(RemoveMember):
         return errors or active.on_each(plan.targets, active.admin.wipe)
 
     def probe(self, plan: Plan, active: ActiveFaults) -> Probe:
-        out = super().probe(plan, active)
-        gone = probe_gone(plan.targets, active)
-        nodes = [active.node(name) for name in plan.targets]
-        files = {node.name: node.run(["ls", "-A", node.data_dir]).out.split() for node in nodes}
-        emptied = not any(files.values())
-        seen: dict[str, Any] = {**out.seen, "processes": dict(gone.seen), "files_left": files, "data_destroyed": True}
-        return Probe(out.holds and gone.holds and emptied, seen)
+        return super().probe(plan, active) & probe_wiped(plan.targets, active)
 
     def heal(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
         errors = super().heal(number, plan, active)

@@ -63,7 +63,7 @@ class Partition(Fault):
 
     @property
     def least_nodes(self) -> int:
-        return {"ring": 4, "bridge": 3, "minority": 3}.get(self.shape, 2)
+        return self.min_nodes or {"ring": 4, "bridge": 3, "minority": 3}.get(self.shape, 2)
 
     def __post_init__(self) -> None:
         if self.shape not in SHAPES:
@@ -138,14 +138,11 @@ class LongPartition(Partition):
     word = "partition:long"
     hits = ("leader", "one")
     is_outage = True
+    min_nodes = 3
 
     @classmethod
     def draw(cls, rng: random.Random, nth: int) -> Fault:
         return cls(rng.choice(cls.hits))
-
-    @property
-    def least_nodes(self) -> int:
-        return 3
 
 
 def split(sides: Iterable[Sequence[str]]) -> dict[str, frozenset[str]]:
@@ -243,11 +240,8 @@ class Swizzle(Fault):
     word = "swizzle"
     needs = frozenset({"network"})
     hits = ("minority", "majority", "all")
+    min_nodes = 2
     phase = 0.7
-
-    @property
-    def least_nodes(self) -> int:
-        return 2
 
     def plan(self, situation: Situation, rng: random.Random, active: ActiveFaults) -> Plan | Skip:
         targets = situation.resolve(self.target, rng)

@@ -6,7 +6,7 @@ import random
 from dataclasses import dataclass
 
 from capsize.nemesis.active import ActiveFaults, Errors
-from capsize.nemesis.fault import Fault, Plan, Probe, Situation, Skip
+from capsize.nemesis.fault import Momentary, Plan, Probe, Situation, Skip
 
 SITES = 1 << 14
 """A driver numbers the locks, atomic operations and channel operations in its library's code below this, by a hash."""
@@ -14,7 +14,7 @@ ONLY_SIMULATED = "only the simulator has this fault"
 
 
 @dataclass(frozen=True)
-class SimulatedOnly(Fault):
+class SimulatedOnly(Momentary):
     """A fault inside a simulated core. Real runs skip it."""
 
     listed = False
@@ -27,12 +27,6 @@ class SimulatedOnly(Fault):
 
     def probe(self, plan: Plan, active: ActiveFaults) -> Probe:
         return Probe(False, {})
-
-    def heal(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
-        return {}
-
-    def heal_probe(self, plan: Plan, active: ActiveFaults) -> Probe:
-        return Probe(True, {})
 
 
 @dataclass(frozen=True)

@@ -167,10 +167,7 @@ class LongKill(Kill):
     word = "kill:long"
     hits = ("leader", "one")
     is_outage = True
-
-    @property
-    def least_nodes(self) -> int:
-        return 3
+    min_nodes = 3
 
 
 class CrashInWrite(Kill):
@@ -205,11 +202,9 @@ class PauseProcess(StateFault):
 
     def plan(self, situation: Situation, rng: random.Random, active: ActiveFaults) -> Plan | Skip:
         plan = super().plan(situation, rng, active)
-        if isinstance(plan, Plan):
-            alive = tuple(name for name in plan.targets if not active.is_down(name))
-            reason = f"{', '.join(plan.targets)} is down: nothing to pause"
-            return Plan(alive) if alive else Skip(reason, passing=True, by_fault=True)
-        return plan
+        if isinstance(plan, Skip):
+            return plan
+        return plan.only(lambda name: not active.is_down(name), "is down: nothing to pause")
 
     def probe(self, plan: Plan, active: ActiveFaults) -> Probe:
         return probe_processes(plan.targets, active, lambda state: state.alive and state.stopped, wait_s=1.0)

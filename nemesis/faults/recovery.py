@@ -17,7 +17,7 @@ from capsize.errors import BackendError, Declined, in_words
 from capsize.history.cluster.rollbacks import Rollback, record_rollback
 from capsize.nemesis.active import ActiveFaults, Errors
 from capsize.nemesis.fault import Fault, Plan, Probe, Situation, Skip, Wait, probe_until
-from capsize.nemesis.faults.membership import MembershipNotes
+from capsize.nemesis.faults.membership import MembershipNotes, probe_wiped
 from capsize.nemesis.faults.process import probe_gone, probe_running
 from capsize.nemesis.target import no_match
 
@@ -94,14 +94,6 @@ def _kill(number: int, names: Iterable[str], active: ActiveFaults) -> None:
         raise BackendError(f"{', '.join(targets)} did not end after SIGKILL")
 
 
-def _probe_lost(names: Sequence[str], active: ActiveFaults) -> Probe:
-    """Probe whether these nodes have neither a process nor data."""
-    gone = probe_gone(names, active)
-    files = {node.name: node.run(["ls", "-A", node.data_dir]).out.split() for node in map(active.node, names)}
-    seen = {"processes": dict(gone.seen), "files_left": files, "data_destroyed": True}
-    return Probe(gone.holds and not any(files.values()), seen)
-
-
 def _wait_for_leader(names: Sequence[str], active: ActiveFaults) -> str | None:
     """Return the leader of a cluster that has just started; None if it elects none in time, or these nodes exit."""
     deadline = active.waiter.now_s() + max(LEADS_WITHIN_S, active.admin.system.start_timeout_s)
@@ -126,15 +118,12 @@ class RecoverQuorum(Recovery):
     word = "recover-quorum"
     hooks = frozenset({"status", "members", "force_alone"})
     hits = ("follower", "follower", "leader")
+    min_nodes = 2
 
     @classmethod
     def draw(cls, rng: random.Random, nth: int) -> Fault:
         target, seconds = rng.choice(cls.hits), round(rng.uniform(0.2, 1.5), 2)
         return cls(target, behind_s=seconds) if rng.random() < 1 / 3 else cls(target, outlives_s=seconds)
-
-    @property
-    def least_nodes(self) -> int:
-        return 2
 
     def inject(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
         survivor, *lost = plan.targets
@@ -166,7 +155,7 @@ class RecoverQuorum(Recovery):
         """Probe whether the survivor leads although all others are gone, which no member of the old cluster could."""
         survivor, *lost = plan.targets
         leader = _wait_for_leader([survivor], active)
-        gone = _probe_lost(lost, active)
+        gone = probe_wiped(lost, active)
         seen = {"survivor": survivor, "leader": leader, "voters": list(active.admin.voters() or ()), **gone.seen}
         return Probe(gone.holds and leader == survivor, seen)
 
@@ -283,7 +272,7 @@ class Restore(Recovery):
         return active.on_each(plan.targets, active.admin.wipe)
 
     def probe(self, plan: Plan, active: ActiveFaults) -> Probe:
-        gone = _probe_lost(plan.targets, active)
+        gone = probe_wiped(plan.targets, active)
         return Probe(gone.holds, {"backup_bytes": len(active.notes(RecoveryNotes).backup), **gone.seen})
 
     def during(self, number: int, plan: Plan, active: ActiveFaults, wait: Wait) -> Mapping[str, Any]:

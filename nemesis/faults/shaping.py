@@ -50,6 +50,7 @@ class Shaping(Fault):
     word = "shape"
     needs = frozenset({"shape"})
     impairs = False
+    min_nodes = 2
     hits = ("leader", "leader", "one", "minority")
     ranges: ClassVar[Mapping[str, tuple[float, float]]] = {"delay_ms": (20, 150), "loss": (0.05, 0.4)}
     """The random fields of each fault, with their lowest and highest values."""
@@ -59,10 +60,6 @@ class Shaping(Fault):
         target, direction = rng.choice(cls.hits), rng.choice(DIRECTIONS)
         given: dict[str, Any] = {name: round(rng.uniform(*bounds), 3) for name, bounds in cls.ranges.items()}
         return Shaping(target, direction, **given)
-
-    @property
-    def least_nodes(self) -> int:
-        return 2
 
     def __post_init__(self) -> None:
         if self.direction not in DIRECTIONS:

@@ -7,14 +7,13 @@ A node that is down skips, too, and starts with the new time.
 from __future__ import annotations
 
 import random
-import threading
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Any
 
 from capsize.errors import Declined, UsageError
 from capsize.nemesis.active import ActiveFaults, Errors
-from capsize.nemesis.fault import Fault, Plan, Probe, Situation, Wait, probe_until
+from capsize.nemesis.fault import Fault, Momentary, Plan, Probe, Situation, Wait, probe_until
 from capsize.nemesis.target import Target
 
 LONGEST_S = 366 * 86_400.0
@@ -25,15 +24,8 @@ SHORT_TIMER_S = 5.0
 SEEN_WITHIN_S = 3.0
 
 
-@dataclass
-class SkipNotes:
-    """What the skips of one cluster share."""
-
-    one_at_a_time: threading.Lock = field(default_factory=threading.Lock)
-
-
 @dataclass(frozen=True)
-class SkipTime(Fault):
+class SkipTime(Momentary):
     """Move all clocks of all nodes forward together, by seconds to days."""
 
     target: Target = "all"
@@ -77,8 +69,7 @@ class SkipTime(Fault):
         return Plan(active.names)
 
     def inject(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
-        notes = active.notes(SkipNotes)
-        with notes.one_at_a_time:
+        with active.skipping:
             try:
                 if errors := active.on_each(plan.targets, lambda name: active.node(name).agent.clock.stand_still()):
                     name, error = next(iter(errors.items()))
@@ -105,9 +96,3 @@ class SkipTime(Fault):
 
     def during(self, number: int, plan: Plan, active: ActiveFaults, wait: Wait) -> Mapping[str, Any]:
         return {}
-
-    def heal(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
-        return {}  # time never goes back
-
-    def heal_probe(self, plan: Plan, active: ActiveFaults) -> Probe:
-        return Probe(True, {})

@@ -49,8 +49,7 @@ class Config:
     """Seed of the election timeouts; default: random."""
     settings: Settings = field(default_factory=Settings)
     weather: NetworkConditions | None = None
-    """Named like the option `--opt weather`: the fields are the keys of the file."""
-    """For tests: how the network treats this node's messages."""
+    """For tests: how the network treats this node's messages. Named like the option `--opt weather`."""
 
 
 def load_config(*paths: Path) -> Config:
@@ -180,6 +179,11 @@ class _Reader:
             raise self.error(key, "[host, port]", value)
         return value[0], value[1]
 
+    def pair(self, key: str, value: Any) -> tuple[int, int]:
+        if not isinstance(value, list) or len(value) != 2 or not all(type(part) is int for part in value):
+            raise self.error(key, "[low, high] in milliseconds", value)
+        return value[0], value[1]
+
     def addresses(self, key: str) -> dict[str, Address]:
         value: Any = self.raw.get(key)
         if not isinstance(value, dict) or not value:
@@ -200,11 +204,9 @@ class _Reader:
             share = value.get(name, 0)
             if not isinstance(share, int | float) or isinstance(share, bool) or not 0 <= share <= 1:
                 raise self.error(f"weather.{name}", "a share from 0 to 1", share)
-        late = value.get("late_ms", list(NetworkConditions().late_ms))
-        if not isinstance(late, list) or len(late) != 2 or not all(type(part) is int for part in late):
-            raise self.error("weather.late_ms", "[low, high] in milliseconds", late)
+        late = self.pair("weather.late_ms", value.get("late_ms", list(NetworkConditions().late_ms)))
         loss, doubled, overtaken = (float(value.get(name, 0)) for name in known[:3])
-        return NetworkConditions(loss, doubled, overtaken, (late[0], late[1]))
+        return NetworkConditions(loss, doubled, overtaken, late)
 
     def setting(self, name: str) -> Any:
         """Return a setting, which must have the type of its default."""
@@ -213,9 +215,7 @@ class _Reader:
         if isinstance(default, bool):
             return self.switch(name, default)
         if isinstance(default, tuple):
-            if not isinstance(value, list) or len(value) != 2 or not all(type(part) is int for part in value):
-                raise self.error(name, "[low, high] in milliseconds", value)
-            return tuple(value)
+            return self.pair(name, value)
         if isinstance(default, float):
             if not isinstance(value, int | float) or isinstance(value, bool) or not 0 <= value < 1:
                 raise self.error(name, "a share from 0 to 1", value)

@@ -21,7 +21,7 @@ from typing import Any
 
 from ..log import COMMAND, START, Entry, Position, json_text, payload_hash
 from ..messages import Message
-from ..trace import State, Tracer, is_short, state_changes, state_of
+from ..trace import State, Tracer, is_short, seen_of, state_changes, state_of
 from .wire import head, head_of
 
 VERSION = 1
@@ -128,10 +128,8 @@ class LineTracer(Tracer):
             self._add(f'apply","e":[{shown}],"h":"{hashes[-1]}"{each}')
 
     def submitted(self, rid: str, client: str, seq: int, f: str, key: Any, value: Any) -> None:
-        asked = f"{key}" if type(key) is int else _text(key)
-        if type(value) is int:
-            asked = f'{asked},"value":{value}'
-        elif is_short(value):
+        asked = _text(key)
+        if is_short(value):
             asked = f'{asked},"value":{_text(value)}'
         self._add(
             f'client_submit","x":{{"rid":"{rid}","cid":{quoted(client)},"seq":{seq},"f":{quoted(f)},"key":{asked}}}'
@@ -146,7 +144,7 @@ class LineTracer(Tracer):
         self._add(f'read_index","x":{{"rid":"{rid}","origin":{who},"index":{index},{sure}}}')
 
     def read_served(self, rid: str, index: int, key: Any, applied: int) -> None:
-        asked = f"{key}" if type(key) is int else _text(key)
+        asked = _text(key)
         self._add(f'read_served","x":{{"rid":"{rid}","index":{index},"key":{asked},"applied":{applied}}}')
 
     # -- text ----------------------------------------------------------------------------------------------------------
@@ -154,17 +152,7 @@ class LineTracer(Tracer):
         """Add an event and the state that it changed."""
         if self._applied:
             self.all_applied()
-        server = self.server
-        seen = (
-            server.term,
-            server.vote,
-            server.role,
-            server.commit_index,
-            server.applied_index,
-            server.durable_index,
-            server.log.version,
-            server.configurations.current,
-        )
+        seen = seen_of(self.server)
         self.events.append(text if seen == self._seen else text + self._changes(seen))
 
     def _changes(self, seen: tuple[Any, ...]) -> str:

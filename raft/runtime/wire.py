@@ -40,7 +40,8 @@ MARK = ',"payload":'
 # -- out --------------------------------------------------------------------------------------------------------------
 def head(message: Message) -> str:
     """Return the head of a message, without the closing brace."""
-    return _HEADS[type(message)](message)
+    m, kind = message, type(message)
+    return f'{{"type":"{NAMES[kind]}","id":"{m.id}","from":"{m.frm}","to":"{m.to}","term":{m.term}{_DETAILS[kind](m)}'
 
 
 def payload(message: Message) -> str:
@@ -58,46 +59,29 @@ def _append_reply(m: AppendReply) -> str:
     conflict = ""
     if not m.ok:
         conflict = f',"conflict":[{"null" if m.conflict_term is None else m.conflict_term},{m.conflict_index}]'
-    return (
-        f'{{"type":"AER","id":"{m.id}","from":"{m.frm}","to":"{m.to}","term":{m.term},'
-        f'"ok":{_bool(m.ok)},"idx":{m.index}{conflict},"round":{m.round}'
-    )
+    return f',"ok":{_bool(m.ok)},"idx":{m.index}{conflict},"round":{m.round}'
 
 
 def _bool(value: bool) -> str:
     return "true" if value else "false"
 
 
-def _plain(m: Any) -> str:
-    """Return the fields that every head starts with."""
-    return f'{{"type":"{NAMES[type(m)]}","id":"{m.id}","from":"{m.frm}","to":"{m.to}","term":{m.term}'
-
-
-_HEADS: dict[type, Callable[[Any], str]] = {
+_DETAILS: dict[type, Callable[[Any], str]] = {
     AppendEntries: lambda m: (
-        f'{{"type":"AE","id":"{m.id}","from":"{m.frm}","to":"{m.to}","term":{m.term},'
-        f'"prev":[{m.prev_index},{m.prev_term}],"n":{len(m.entries)},"commit":{m.commit},"round":{m.round}'
+        f',"prev":[{m.prev_index},{m.prev_term}],"n":{len(m.entries)},"commit":{m.commit},"round":{m.round}'
     ),
     AppendReply: _append_reply,
-    Forward: lambda m: f'{{"type":"FW","id":"{m.id}","from":"{m.frm}","to":"{m.to}","term":{m.term},"rid":"{m.rid}"',
-    ForwardReply: lambda m: (
-        f'{{"type":"FWR","id":"{m.id}","from":"{m.frm}","to":"{m.to}","term":{m.term},"rid":"{m.rid}",'
-        f'"ok":{_bool(m.outcome == "ok")}'
-    ),
-    ReadIndexRequest: lambda m: (
-        f'{{"type":"RI","id":"{m.id}","from":"{m.frm}","to":"{m.to}","term":{m.term},"rid":"{m.rid}"'
-    ),
-    ReadIndexReply: lambda m: (
-        f'{{"type":"RIR","id":"{m.id}","from":"{m.frm}","to":"{m.to}","term":{m.term},"rid":"{m.rid}",'
-        f'"ok":{_bool(m.ok)},"idx":{m.index}'
-    ),
-    RequestVote: lambda m: f'{_plain(m)},"last":[{m.last_index},{m.last_term}],"transfer":{_bool(m.transfer)}',
-    VoteReply: lambda m: f'{_plain(m)},"granted":{_bool(m.granted)}',
-    PreVote: lambda m: f'{_plain(m)},"last":[{m.last_index},{m.last_term}]',
-    PreVoteReply: lambda m: f'{_plain(m)},"granted":{_bool(m.granted)}',
-    InstallSnapshot: lambda m: f'{_plain(m)},"last":[{m.last_index},{m.last_term}],"round":{m.round}',
-    SnapshotReply: lambda m: f'{_plain(m)},"ok":true,"idx":{m.index},"round":{m.round}',
-    TimeoutNow: _plain,
+    Forward: lambda m: f',"rid":"{m.rid}"',
+    ForwardReply: lambda m: f',"rid":"{m.rid}","ok":{_bool(m.outcome == "ok")}',
+    ReadIndexRequest: lambda m: f',"rid":"{m.rid}"',
+    ReadIndexReply: lambda m: f',"rid":"{m.rid}","ok":{_bool(m.ok)},"idx":{m.index}',
+    RequestVote: lambda m: f',"last":[{m.last_index},{m.last_term}],"transfer":{_bool(m.transfer)}',
+    VoteReply: lambda m: f',"granted":{_bool(m.granted)}',
+    PreVote: lambda m: f',"last":[{m.last_index},{m.last_term}]',
+    PreVoteReply: lambda m: f',"granted":{_bool(m.granted)}',
+    InstallSnapshot: lambda m: f',"last":[{m.last_index},{m.last_term}],"round":{m.round}',
+    SnapshotReply: lambda m: f',"ok":true,"idx":{m.index},"round":{m.round}',
+    TimeoutNow: lambda m: "",
 }
 
 _PAYLOADS: dict[type, Callable[[Any], Any]] = {

@@ -43,7 +43,8 @@ def skips(history: History) -> list[Skip]:
 
 def skips_in(timeline: Timeline) -> list[Skip]:
     """Return the skips of a timeline, in order."""
-    began = [fault for fault in timeline.faults.values() if fault.facts.skips_time and _has_begun(fault)]
+    planned = (fault for fault in timeline.faults.values() if fault.facts.skips_time and "intend" in fault.last)
+    began = [fault for fault in planned if not fault.skipped]
     return sorted(map(_skip_of, began), key=lambda skip: skip.start_ns)
 
 
@@ -76,7 +77,7 @@ def wall_shifts(history: History) -> list[Shift]:
 def _shift_of(fault: RecordedFault) -> Shift:
     """A strobe has no bound, because a server may add up its forward jumps."""
     start_ns = fault.lines[0].time_ns
-    end_ns = fault.over_ns if fault.over_ns is not None and _is_undone(fault) else NEVER_NS
+    end_ns = fault.over_ns if fault.over_ns is not None and fault.healed is not False else NEVER_NS
     plan = JsonObject.of(fault.plan)
     name, offset_s, rate = plan.text("fault"), plan.number("offset_s"), plan.number("rate")
     max_ns: float = NEVER_NS
@@ -87,14 +88,6 @@ def _shift_of(fault: RecordedFault) -> Shift:
     elif name == "clock-rate" and rate is not None:
         max_ns = abs(rate - 1) * (end_ns - start_ns)
     return Shift(start_ns, end_ns, min(round(max_ns), NEVER_NS))
-
-
-def _has_begun(fault: RecordedFault) -> bool:
-    return "intend" in fault.last and not fault.skipped
-
-
-def _is_undone(fault: RecordedFault) -> bool:
-    return fault.healed is not False
 
 
 def _skip_of(fault: RecordedFault) -> Skip:

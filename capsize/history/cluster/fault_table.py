@@ -81,13 +81,8 @@ _ENDS = frozenset({"restarts", "ends"})
 
 _KILL = FaultFacts("process", _RESTARTS, state="down", kills=True)
 _KILL_IN_STEPS = replace(_KILL, state=None)
-_PAUSE = FaultFacts("process", _NO_HARM, state="paused")
-_CHANGE_RELEASE = FaultFacts("release", _RESTARTS, kills=True)
 _CUT = FaultFacts("links", _NO_HARM, state="cut")
-_VARYING_CUTS = FaultFacts("links", _NO_HARM, cuts_vary=True)
-_SHAPE = FaultFacts("packets", _NO_HARM)
 _SLOW_DISK = FaultFacts("disk", _NO_HARM)
-_FAILING_DISK = FaultFacts("disk", _ENDS, fails_writes=True)
 _POWER_LOSS = FaultFacts("power", _RESTARTS, state="down", kills=True, loses_unsynced=True)
 _DAMAGE = FaultFacts(
     "files", _ENDS | {"damages"}, kills=True, caveat="destroys synced data, which Raft assumes to be safe"
@@ -101,76 +96,32 @@ STEP = FaultFacts("request", _NO_HARM)
 STEP_TABLE: Mapping[str, FaultFacts] = {"hold": _SLOW_DISK}
 """The steps that impair a node themselves."""
 
-FAULT_TABLE: Mapping[str, FaultFacts] = {
-    "kill": _KILL,
-    "kill-leader": _KILL,
-    "kill-all": _KILL,
-    "kill:long": _KILL,
-    "lose-quorum": _KILL,
-    "crash-after-append": _KILL,
-    "crash-before-reply": _KILL,
-    "crash-in-write": _KILL,
-    "crash-point": _KILL,
-    "stop": _KILL,
-    "hand-over": _KILL,
+_ROWS = {
+    "kill kill-leader kill-all kill:long lose-quorum stop hand-over": _KILL,
+    "crash-after-append crash-before-reply crash-in-write crash-point": _KILL,
     "kill-after-snapshot": replace(_KILL, snapshots=True),
-    "crash-loop": _KILL_IN_STEPS,
-    "kill-again": _KILL_IN_STEPS,
-    "kill-in-order": _KILL_IN_STEPS,
-    "kill-catching-up": _KILL_IN_STEPS,
-    "rolling-restart": _KILL_IN_STEPS,
-    "hand-over:late": _KILL_IN_STEPS,
-    "hand-over:lost": _KILL_IN_STEPS,
+    "crash-loop kill-again kill-in-order kill-catching-up rolling-restart": _KILL_IN_STEPS,
+    "hand-over:late hand-over:lost": _KILL_IN_STEPS,
     "lead-after-restart": replace(_KILL_IN_STEPS, transfers=True),
-    "pause-process": _PAUSE,
-    "pause-process:isolated": _PAUSE,
+    "pause-process pause-process:isolated": FaultFacts("process", _NO_HARM, state="paused"),
     "preempt": FaultFacts("goroutine", _NO_HARM),
-    "rare": FaultFacts("resources", _NO_HARM),
-    "upgrade": _CHANGE_RELEASE,
-    "downgrade": _CHANGE_RELEASE,
-    "partition": _CUT,
-    "partition:long": _CUT,
-    "isolate-leader": _CUT,
-    "halves": _CUT,
-    "one-way": _CUT,
-    "ring": _CUT,
-    "bridge": _CUT,
-    "minority": _CUT,
-    "random-cuts": _CUT,
-    "late-return": _CUT,
+    "upgrade downgrade": FaultFacts("release", _RESTARTS, kills=True),
+    "partition partition:long isolate-leader halves one-way ring bridge minority random-cuts late-return": _CUT,
     "transfer-leader:failing": replace(_CUT, transfers=True),
     "lose-replies": FaultFacts("links", _NO_HARM),
-    "flapping": _VARYING_CUTS,
-    "swizzle": _VARYING_CUTS,
+    "flapping swizzle": FaultFacts("links", _NO_HARM, cuts_vary=True),
     "cut-clients": FaultFacts("clients", _NO_HARM),
-    "shape": _SHAPE,
-    "delay": _SHAPE,
-    "jitter": _SHAPE,
-    "loss": _SHAPE,
-    "reorder": _SHAPE,
-    "duplicate": _SHAPE,
-    "corrupt": _SHAPE,
-    "rate": _SHAPE,
-    "transfer-leader:late": replace(_SHAPE, transfers=True),
+    "shape delay jitter loss reorder duplicate corrupt rate": FaultFacts("packets", _NO_HARM),
+    "transfer-leader:late": FaultFacts("packets", _NO_HARM, transfers=True),
     "messages": FaultFacts("messages", _NO_HARM),
     "pause-disk": FaultFacts("disk", _NO_HARM, state="stalled"),
-    "slow-disk": _SLOW_DISK,
-    "slow-disk:fsync": _SLOW_DISK,
-    "slow-disk:followers": _SLOW_DISK,
-    "slow-disk:write": _SLOW_DISK,
-    "fail-fsync": _FAILING_DISK,
-    "fail-operation": _FAILING_DISK,
-    "full-disk": _FAILING_DISK,
-    "dead-disk": _FAILING_DISK,
-    "power-loss": _POWER_LOSS,
-    "power-loss:reordered": _POWER_LOSS,
+    "slow-disk slow-disk:fsync slow-disk:followers slow-disk:write": _SLOW_DISK,
+    "fail-fsync fail-operation full-disk dead-disk": FaultFacts("disk", _ENDS, fails_writes=True),
+    "power-loss power-loss:reordered power-loss:all power-loss:renames": _POWER_LOSS,
+    "power-loss-after-append crash-point:power": _POWER_LOSS,
     "power-loss:directories": replace(
         _POWER_LOSS, caveat="can lose the name of a synced file, which common file systems keep"
     ),
-    "power-loss:all": _POWER_LOSS,
-    "power-loss:renames": _POWER_LOSS,
-    "power-loss-after-append": _POWER_LOSS,
-    "crash-point:power": _POWER_LOSS,
     "torn-tail": FaultFacts(
         "files",
         _RESTARTS,
@@ -180,18 +131,14 @@ FAULT_TABLE: Mapping[str, FaultFacts] = {
     ),
     "bit-flip": replace(_DAMAGE, damage="it changes a bit in a file"),
     "truncate": _DAMAGE,  # the files are restored at the heal
-    "clock-skew": _CLOCK,
-    "clock-jump": _CLOCK,
-    "clock-strobe": _CLOCK,
-    "clock-rate": _CLOCK,
+    "clock-skew clock-jump clock-strobe clock-rate": _CLOCK,
     "time-rate": replace(
         _CLOCK, drifts=True, caveat="lets timers drift more than leases allow, and can make timed waits hang"
     ),
     "skip-time": FaultFacts("time", _NO_HARM),
-    "cpu-limit": FaultFacts("resources", _NO_HARM),
+    "rare cpu-limit": FaultFacts("resources", _NO_HARM),
     "memory-limit": FaultFacts("resources", _ENDS),
-    "remove-member": _REMOVAL,
-    "shrink": _REMOVAL,
+    "remove-member shrink": _REMOVAL,
     "wipe-rejoin": replace(_REMOVAL, kills=True),
     "add-member": FaultFacts("members", _NO_HARM),  # the simulator records a node that joins
     "recover-quorum": replace(_RECOVERY, rolls_back_to="survivor"),
@@ -199,6 +146,8 @@ FAULT_TABLE: Mapping[str, FaultFacts] = {
     "transfer-leader": FaultFacts("request", _NO_HARM, transfers=True),
     "snapshot": FaultFacts("request", _NO_HARM, snapshots=True),
 }
+"""Each row with the names of all faults that have it."""
+FAULT_TABLE: Mapping[str, FaultFacts] = {name: facts for names, facts in _ROWS.items() for name in names.split()}
 
 
 def fault_facts(name: str, does: frozenset[str] | None = None) -> FaultFacts:

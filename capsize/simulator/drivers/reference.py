@@ -14,7 +14,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import cache
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 
 from capsize.checker.liveness.majorities import PARTIAL_PARTITION, STALLED_DISK
 from capsize.errors import UsageError, in_words
@@ -110,7 +110,7 @@ class ReferenceRaft:
 
     def core(self, node: int) -> Core:
         """Return the core of a node, to look at."""
-        return self._nodes[node].core
+        return cast("Core", self._nodes[node].core)
 
     def close(self) -> None:
         """Forget all nodes."""
@@ -174,7 +174,7 @@ class _Node:
             failpoints=_ReportedFailpoints(self._files),
         )
         self._settings = quirks.settings_with(settings_from(options), _split(quirk_names))
-        self._core: Any = None
+        self.core: Any = None
         self._now = 0
         self._requests = 0
         self._shown: tuple[Any, ...] = ()
@@ -182,12 +182,6 @@ class _Node:
         """A change of members that is under way: the request, and the voters that it wants."""
         self._change_at = 0
         self._change_interval_us = CHANGE_INTERVALS_US[boot["seed"] % len(CHANGE_INTERVALS_US)]
-
-    @property
-    def core(self) -> Core:
-        """The reference Raft itself."""
-        core: Core = self._core
-        return core
 
     def answer(self, now: int, kind: str, arguments: Sequence[Any]) -> Answer:
         """Handle an event; an exception ends the node."""
@@ -207,7 +201,7 @@ class _Node:
         if stop is not None:
             return {"stopped" if stop.startswith(DISK_FAILED) else "died": stop, "facts": self._facts()}
         answer: dict[str, Any] = {"do": do, "wake": self._wake(), "facts": self._facts()}
-        shown = self._core.role, self._core.term
+        shown = self.core.role, self.core.term
         if shown != self._shown:
             self._shown = shown
             answer["state"] = {"role": ROLE_NAMES[shown[0]], "term": shown[1]}
@@ -215,7 +209,7 @@ class _Node:
 
     def _start(self) -> Effects:
         boot, (make_core, make_machine, _) = self._boot, self._classes
-        self._core = make_core(
+        self.core = make_core(
             f"n{boot['name']}",
             Configuration(tuple(f"n{number}" for number in boot["members"])),
             self._settings,
@@ -223,12 +217,12 @@ class _Node:
             rng=random.Random(boot["seed"]),
             state_machine=make_machine(self._settings.sessions_max),
         )
-        self._tracer = EventTracer(self._core.name, self._incarnation, lambda: self._now * 1000, Shown())
-        effects: Effects = self._core.start(self._now * 1000, self._tracer)
+        self._tracer = EventTracer(self.core.name, self._incarnation, lambda: self._now * 1000, Shown())
+        effects: Effects = self.core.start(self._now * 1000, self._tracer)
         return effects
 
     def _facts(self) -> Sequence[Any]:
-        return () if self._core is None else self._tracer.take()
+        return () if self.core is None else self._tracer.take()
 
     def _events(self, kind: str, arguments: Sequence[Any]) -> Sequence[Event]:
         """Return the core's events for one of the protocol."""
@@ -256,7 +250,7 @@ class _Node:
         return (ClientRequest(rid, id, 1, f, key, value),)  # a session for each request: it is applied once
 
     def _step(self, event: Event, do: list[Any]) -> str | None:
-        return self._execute(self._core.step(event, self._now * 1000), do)
+        return self._execute(self.core.step(event, self._now * 1000), do)
 
     def _execute(self, effects: Effects, do: list[Any]) -> str | None:
         """Add the effects to `do`; return why the core stops, if it does."""
@@ -282,13 +276,13 @@ class _Node:
         if self._members is None or self._now < self._change_at:
             return None
         id, wanted = self._members
-        if not self._core.is_leader():
+        if not self.core.is_leader():
             self._members = None
             return None
         self._change_at = self._now + self._change_interval_us
-        action = _next_change(self._core.configuration, wanted)
+        action = _next_change(self.core.configuration, wanted)
         if action is None:
-            if not self._core.change_under_way():
+            if not self.core.change_under_way():
                 self._members = None
                 do.append(["reply", id, "ok"])
             return None
@@ -296,7 +290,7 @@ class _Node:
         return self._step(AdminRequest(f"change/{self._incarnation}.{self._requests}", *action), do)
 
     def _wake(self) -> int:
-        deadline = -(-self._core.deadline_ns // 1000)
+        deadline = -(-self.core.deadline_ns // 1000)
         return deadline if self._members is None else min(deadline, self._change_at)
 
 

@@ -198,38 +198,23 @@ class Etcd(System):
         self._let_one_begin(node)
         self._snapshots.note_start(node)
         client = _url(node.listen("client"))
-        argv = [
-            f"{node.install_dir}/etcd",
-            "--name",
-            node.name,
-            "--data-dir",
-            f"{node.data_dir}/etcd",
-            "--listen-peer-urls",
-            _url(node.listen("peer")),
-            "--initial-advertise-peer-urls",
-            _peer_url(node),
-            "--listen-client-urls",
-            client,
-            "--advertise-client-urls",
-            client,
-            "--initial-cluster",
-            self._joining.get(node.name, ",".join(map(_member, self.nodes))),
-            "--initial-cluster-token",
-            "capsize",
-            "--initial-cluster-state",
-            "existing" if node.name in self._joining else "new",
-            "--heartbeat-interval",
-            str(self.heartbeat_ms),
-            "--election-timeout",
-            str(self.election_ms),
-            "--snapshot-count",
-            str(self.snapshot_count),
-            *self.catch_up_flag,
-            "--logger",
-            "zap",
-            "--log-outputs",
-            "stderr",
-        ]
+        settings = {
+            "--name": node.name,
+            "--data-dir": f"{node.data_dir}/etcd",
+            "--listen-peer-urls": _url(node.listen("peer")),
+            "--initial-advertise-peer-urls": _peer_url(node),
+            "--listen-client-urls": client,
+            "--advertise-client-urls": client,
+            "--initial-cluster": self._joining.get(node.name, ",".join(map(_member, self.nodes))),
+            "--initial-cluster-token": "capsize",
+            "--initial-cluster-state": "existing" if node.name in self._joining else "new",
+            "--heartbeat-interval": str(self.heartbeat_ms),
+            "--election-timeout": str(self.election_ms),
+            "--snapshot-count": str(self.snapshot_count),
+            "--logger": "zap",
+            "--log-outputs": "stderr",
+        }
+        argv = [f"{node.install_dir}/etcd", *itertools.chain(*settings.items()), *self.catch_up_flag]
         if self._starts_alone(node):
             argv.append("--force-new-cluster")
         env = {"ETCD_BCRYPT_COST": "4"}  # the least; by default, logins would take most of the CPU

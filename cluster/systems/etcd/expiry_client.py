@@ -6,8 +6,8 @@ from collections.abc import Callable
 from typing import Any
 
 from capsize.cluster.node import Node
-from capsize.cluster.systems.etcd.gateway import Gateway
-from capsize.cluster.systems.etcd.spec_clients import LeasesClient, encode
+from capsize.cluster.systems.etcd.gateway import Gateway, encode
+from capsize.cluster.systems.etcd.spec_clients import LeasesClient
 from capsize.cluster.systems.etcd.watch import EtcdWatch
 from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation, Reply, Value, freeze

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import contextlib
 import threading
 from collections.abc import Generator
@@ -93,3 +94,8 @@ def reason_of(error: HttpStatusError) -> str:
     """
     message = error.body.get("message", "") if isinstance(error.body, dict) else error.body
     return str(message).rpartition(": ")[2]
+
+
+def encode(text: str) -> str:
+    """Return a key or a value as the gateway takes it."""
+    return base64.b64encode(text.encode()).decode()

@@ -15,7 +15,6 @@ hangs. etcd must then refuse them the lock. If it grants the lock, `meta["ended"
 
 from __future__ import annotations
 
-import base64
 import contextlib
 import threading
 from collections.abc import Mapping
@@ -25,6 +24,7 @@ from typing import Any, NoReturn
 from capsize.cluster.client import Client
 from capsize.cluster.node import Node
 from capsize.cluster.protocols.http_client import HttpClient, HttpStatusError, post_json
+from capsize.cluster.systems.etcd.gateway import encode
 from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation, Reply, Value
 
@@ -93,7 +93,7 @@ class EtcdLockClient(Client):
         patient = round(10 * keep_s) % 2 == 1
         self.http.timeout_s = WAIT_LEASES * self.ttl_s if patient else self.timeout_s * WAIT_SHARE
         try:
-            answer = self.http.post("/v3/lock/lock", {"name": _text(f"lock-{key}"), "lease": lease})
+            answer = self.http.post("/v3/lock/lock", {"name": encode(f"lock-{key}"), "lease": lease})
             owner = str(answer["key"])
             self.http.timeout_s = self.timeout_s
             granted = self.http.post("/v3/kv/range", {"key": owner, "revision": answer["header"]["revision"]})
@@ -170,10 +170,9 @@ class EtcdLockClient(Client):
 
     def _holder(self, key: Value) -> Reply:
         """Return the token of the lock's holder: the client with the oldest key below the lock's name."""
-        name = f"lock-{key}/".encode()
         body = {
-            "key": base64.b64encode(name).decode(),
-            "range_end": base64.b64encode(_after(name)).decode(),
+            "key": encode(f"lock-{key}/"),
+            "range_end": encode(f"lock-{key}0"),  # "0" follows "/"
             "sort_target": "CREATE",
             "sort_order": "ASCEND",
             "limit": "1",
@@ -184,15 +183,6 @@ class EtcdLockClient(Client):
         return Reply(token, _meta(answer, self.node))
 
 
-def _after(prefix: bytes) -> bytes:
-    """Return the end of the range of keys with this prefix."""
-    return prefix[:-1] + bytes([prefix[-1] + 1])
-
-
 def _meta(answer: Any, node: Node) -> Mapping[str, Value]:
     header = answer.get("header", {})
     return {"revision": int(header.get("revision", 0)), "term": int(header.get("raft_term", 0)), "served_by": node.name}
-
-
-def _text(value: str) -> str:
-    return base64.b64encode(value.encode()).decode()

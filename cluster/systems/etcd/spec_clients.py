@@ -10,7 +10,7 @@ from capsize.cluster.client import Client
 from capsize.cluster.node import Node
 from capsize.cluster.protocols.http_client import HttpStatusError
 from capsize.cluster.systems.etcd.client import raise_if_definite
-from capsize.cluster.systems.etcd.gateway import Gateway, logging_in, reason_of, send
+from capsize.cluster.systems.etcd.gateway import Gateway, encode, logging_in, reason_of, send
 from capsize.history.operation import Invocation, Reply, freeze, thaw
 
 REFUSALS = frozenset(
@@ -188,11 +188,6 @@ class AuthClient(SpecClient):
 
 
 SPEC_CLIENTS: Mapping[str, type[SpecClient]] = {"etcd-leases": LeasesClient, "etcd-auth": AuthClient}
-
-
-def encode(text: str) -> str:
-    """Return a key or a value as the gateway takes it."""
-    return base64.b64encode(text.encode()).decode()
 
 
 def _decode(encoded: str) -> str:

@@ -91,9 +91,7 @@ class Restarts(StateFault):
         plan = super().plan(situation, rng, active)
         if isinstance(plan, Skip):
             return plan
-        able = tuple(name for name in plan.targets if _can_restart(name, active))
-        reason = f"{', '.join(plan.targets)} is down, or its disk is paused"
-        return Plan(able) if able else Skip(reason, passing=True, by_fault=True)
+        return plan.only(partial(_can_restart, active=active), "is down, or its disk is paused")
 
     def probe(self, plan: Plan, active: ActiveFaults) -> Probe:
         return _probe_new_processes(plan.targets[:1], active)

@@ -102,7 +102,7 @@ class ManualSimulation(Run):
         given = Settings(0, size, core=core, load=Load(0), disk_ms=(0.0, 0.0), together_ms=0.001)
         super().__init__(given, self.raft.about)
         for number in range(size + 1, size + spare + 1):
-            self.nodes[number] = SimulatedNode(number, 0, self.seed)
+            self.nodes[number] = SimulatedNode.new(number, 0, self.seed)
         self.names = tuple(node.name for node in self.nodes.values())
         self.world.route = self._route
         self.holds: Callable[[Message], bool] | None = lambda message: True
