@@ -61,6 +61,8 @@ class Extras:
 
     def get(self, row: int) -> dict[str, Any]:
         """Return the "error" and the "meta" of `row`, as far as it has them."""
+        if not self._rows:
+            return {}
         if self._numbers is None:
             rows = np.array(self._rows)
             numbers = np.full(rows.max(initial=-1) + 1, -1)

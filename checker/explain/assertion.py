@@ -22,7 +22,6 @@ from capsize.checker.linearizability.outcome import Legal
 from capsize.checker.linearizability.transitions import transitions_of
 from capsize.checker.models.model import Model
 from capsize.checker.spec.ids import can_be_id
-from capsize.checker.spec.model import SpecModel
 from capsize.checker.spec.paths import paths_in
 from capsize.checker.spec.text import assertion_of, brief, call_text
 from capsize.checker.spec.timers import RUN_TIMER
@@ -51,7 +50,7 @@ class Failure:
     def summary(self, case: Case, model: Model[Any]) -> str:
         """Return the sentence with the actual and the expected answer."""
         op = self.wrong.shown
-        did = f"called {call_text(op)} and got {brief(op.result)}" if isinstance(model, SpecModel) else ""
+        did = f"called {call_text(op)} and got {brief(op.result)}" if model.is_spec else ""
         return sentence(f"{case.opening(op, did)}; {self.why}")
 
 
@@ -92,7 +91,7 @@ def find_failure(items: Sequence[Item], model: Model[Any], until: int, budget: S
     order = _legal_order(cut_off(items, until - 1), model, budget)
     if order is None:
         return None
-    is_named = isinstance(model, SpecModel)  # its search names the wrong answer, and a second proof would take long
+    is_named = model.is_spec  # its search names the wrong answer, and a second proof would take long
     for wrong in later:
         longer = None if is_named else _legal_order(cut_off(items, wrong.checked.ret or 0), model, budget)
         if longer is None:
@@ -118,7 +117,7 @@ def as_assertion(name: str, failure: Failure, case: Case, model: Model[Any], bud
     needed = [item for item in steps if item.shown.f != RUN_TIMER]
     shown = [*needed[1 - MAX_STEPS :], failure.wrong]
     because = [failure.summary(case, model), sentence(f"State before that answer: {failure.state}")]
-    if not isinstance(model, SpecModel):  # the sentences take names such as "delete" for the built-in operations
+    if not model.is_spec:  # the sentences take names such as "delete" for the built-in operations
         because += case.steps(*(item.shown for item in shown[-MAX_DESCRIBED:]))
     if timers := len(steps) - len(needed):
         because.append(f"Between these operations, {counted(timers, 'timer')} ran.")
@@ -126,9 +125,7 @@ def as_assertion(name: str, failure: Failure, case: Case, model: Model[Any], bud
         because.append(f"Left out: {counted(needless, 'operation')} without which the model expects the same.")
     if earlier := len(needed) + 1 - len(shown):
         because.append(f"Not shown: {counted(earlier, 'earlier operation')} that led to this state.")
-    is_confirmed = (
-        not earlier and not isinstance(model, SpecModel) and budget.confirmed([item.checked for item in shown], model)
-    )
+    is_confirmed = not earlier and not model.is_spec and budget.confirmed([item.checked for item in shown], model)
     wrong = failure.wrong.shown
     assertion = assertion_of(wrong, failure.why, failure.state)
     return Match(name, because, tuple(shown), model, wrong=wrong, is_confirmed=is_confirmed, assertion=assertion)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from itertools import chain
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 from capsize.checker.checker import rollbacks_in
 from capsize.checker.explain.anomalies.case import Case, Match, ends_before
@@ -17,7 +17,6 @@ from capsize.checker.explain.roles import ROLES, RoleHistory
 from capsize.checker.models import as_delivered
 from capsize.checker.models.model import Model, plain
 from capsize.checker.rollbacks.eras import surviving
-from capsize.checker.spec.model import SpecModel
 from capsize.history.cluster.active_faults import faults_between
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
@@ -28,6 +27,7 @@ from capsize.text.formatting import DECIMALS, decimals_for
 from capsize.trace.clocks.origin import log_position
 
 if TYPE_CHECKING:
+    from capsize.checker.spec.model import SpecModel
     from capsize.trace.events import TraceEvent
 
 MAX_EXPLAINED = 200
@@ -93,8 +93,8 @@ def explain(
     """
     if anomaly.name != NOT_LINEARIZABLE or not anomaly.operations:
         return anomaly
-    if isinstance(model, SpecModel):
-        model.note_run(history)
+    if model.is_spec:
+        cast("SpecModel", model).note_run(history)
     part = history if anomaly.key is None else history.only(anomaly.key)
     if "era" in anomaly.details:  # what a rollback may have lost proves nothing
         part = surviving(part, rollbacks_in(history), anomaly.details["era"])

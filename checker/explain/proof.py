@@ -40,9 +40,7 @@ MAX_SOURCES, MAX_SHOWN = 6, 12
 
 def smallest_proof(case: Case, model: Model[Any], budget: SearchBudget) -> Match | None:
     """Return a recognised pattern if it is small; else the smaller one of that pattern and of the reduced history."""
-    from capsize.checker.spec.model import SpecModel
-
-    if isinstance(model, SpecModel):  # its operations may have the names of built-in ones, with other meanings
+    if model.is_spec:  # its operations may have the names of built-in ones, with other meanings
         return _as_assertion(case, as_they_are(case.happened), model, case.until or 0, budget)
     pattern = _recognised(case, model, budget)
     if pattern is not None and len(pattern.items) <= MAX_SHOWN:

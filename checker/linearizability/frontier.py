@@ -21,6 +21,8 @@ COMPILING_TAKES = 10
 """The factor by which plain Python gets more steps if the compiled code is not stored yet."""
 RELAXED_STEPS = 128
 """Steps per event for a relaxed run: it either ends soon or proves nothing."""
+BRIEF_STEPS = 2_000
+"""Steps for an exact search before the beams. If it ends so soon, no beam need run into the same dead end."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,7 +80,7 @@ ROOM_AT_FIRST = 1 << 9
 def check_frontier(
     automaton: Automaton, budget: Budget, *, compiled: bool | None = None, legal_only: bool = False
 ) -> Outcome:
-    """Decide one key: first a relaxed run for a quick "illegal", then beams for "legal", then an exact search.
+    """Decide one key: first brief searches for a quick "illegal", then beams for "legal", then an exact search.
 
     With `legal_only` only the beams run, and the outcome is never Illegal.
     """
@@ -136,7 +138,7 @@ class Frontier:
         self.row_bytes = self.width * 8 * 3 + 60
 
     def decide(self, legal_only: bool) -> Outcome:
-        """Run a bounded relaxed search, then the beams, then the exact search, until one gives an answer."""
+        """Run a relaxed and a brief exact search, then the beams, then the exact search, until one gives an answer."""
         whole = self.budget.steps_or_all
 
         def allow(steps_per_event: int) -> None:
@@ -146,6 +148,9 @@ class Frontier:
             allow(RELAXED_STEPS)
             if illegal := self.refute():
                 return illegal
+            self.steps_max = min(whole // 4, self.steps + BRIEF_STEPS)
+            if not isinstance(brief := self.search_exactly(), Exhausted):
+                return brief
         allow(NARROW_STEPS)
         outcome = narrow = self.widening(BEAMS)
         for least in (64, 256):

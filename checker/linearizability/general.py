@@ -23,7 +23,8 @@ from __future__ import annotations
 
 import itertools
 import sys
-from collections.abc import Hashable
+from collections.abc import Hashable, Mapping, Sequence
+from functools import partial
 from typing import Any
 
 from capsize.checker.budget import Budget
@@ -55,15 +56,29 @@ def decide_general(history: History, model: Model[Any], budget: Budget) -> Outco
 
     Cost: steps of the model; exponential only in the number of operations open at once and of pending kinds.
     """
-    model = distinguish_types(model, history)
+    ordered = own_order(history.columns) if history.tied else {}
+    rows = history.columns.row.tolist()
+    return decide_operations(list(history), rows, ordered, distinguish_types(model, history), budget)
+
+
+def decide_operations(
+    operations: Sequence[Operation], rows: Sequence[int], ordered: Mapping[int, int], model: Model[Any], budget: Budget
+) -> Outcome:
+    """Decide operations by their positions. `rows` numbers them in the outcome; `ordered` is their `own_order`."""
+    kept = [
+        at for at, op in enumerate(operations) if op.outcome != "fail" and not (op.ret is None and model.observes(op))
+    ]
+    position = {at: index for index, at in enumerate(kept)}
+    before = {position[later]: position[earlier] for later, earlier in ordered.items() if later in position}
+    frontier = partial(_Frontier, [operations[at] for at in kept], [rows[at] for at in kept], before, model)
     budget = Budget(budget.steps_in_python, budget.bytes)
     narrow = Budget(max(1, budget.steps_or_all // 4), budget.bytes)
     for beam in _BEAMS:
-        search = _Frontier(history, model, narrow, beam)
+        search = frontier(narrow, beam)
         outcome = search.run()
         if isinstance(outcome, Legal) or (isinstance(outcome, Illegal) and not search.forgot):
             return outcome
-    return _Frontier(history, model, budget, None).run()
+    return frontier(budget, None).run()
 
 
 class _OutOfBudget(Exception):
@@ -71,29 +86,29 @@ class _OutOfBudget(Exception):
 
 
 class _Frontier:
-    def __init__(self, history: History, model: Model[Any], budget: Budget, beam: int | None) -> None:
+    def __init__(
+        self,
+        operations: list[Operation],
+        rows: list[int],
+        before: dict[int, int],
+        model: Model[Any],
+        budget: Budget,
+        beam: int | None,
+    ) -> None:
+        self.operations, self.rows, self.before = operations, rows, before
         self.model, self.budget, self.beam = model, budget, beam
         self.forgot = False
-        self.rows: list[int] = []
-        self.operations: list[Operation] = []
-        position: dict[int, int] = {}
-        for number, (row, op) in enumerate(zip(history.columns.row, history, strict=True)):
-            if op.outcome != "fail" and not (op.ret is None and model.observes(op)):
-                position[number] = len(self.rows)
-                self.rows.append(int(row))
-                self.operations.append(op)
-        ordered = own_order(history.columns) if history.tied else {}
-        self.before = {position[later]: position[earlier] for later, earlier in ordered.items() if later in position}
         bound = {*self.before, *self.before.values()}  # operations with a fixed order are equal to no other
-        self.kinds = [index if index in bound else self._kind(index) for index in range(len(self.operations))]
+        first: dict[Hashable, int] = {}
+        self.kinds = [first.setdefault(at if at in bound else self._kind(at), at) for at in range(len(operations))]
         self.observing = [model.observes(op) for op in self.operations]
         self.slots: list[int] = []  # slot -> operation, -1 when free
         self.open: list[int] = []  # open operations that return, the next to return first
         self.available: dict[int, int] = {}  # pending class -> how many were called
         self.example: dict[int, int] = {}  # pending class -> an operation of it
-        self.class_of: dict[Hashable, int] = {}
+        self.class_of: dict[int, int] = {}
         self.slot_of: dict[int, int] = {}
-        self.memory: dict[tuple[Any, Hashable], tuple[Any] | None] = {}
+        self.memory: dict[tuple[Any, int], tuple[Any] | None] = {}
         self.memory_bytes = 0
         self.largest = 0  # bytes of the largest state since no operation was open
         self.steps = 0
@@ -190,6 +205,8 @@ class _Frontier:
 
         That takes quadratic time. Once its share of the budget is spent, all configurations stay.
         """
+        if len(configurations) < 2:
+            return configurations
         groups: dict[tuple[Any, int], list[Used]] = {}
         for state, done, used in configurations:
             groups.setdefault((state, done), []).append(used)
@@ -213,10 +230,10 @@ class _Frontier:
 
     def _successors(self, state: Any, done: int, used: Used) -> list[Configuration]:
         successors: list[Configuration] = []
-        tried: set[Hashable] = set()
+        tried: set[int] = set()
         for index in self.open:
             slot = self.slot_of[index]
-            if done >> slot & 1 or self.kinds[index] in tried or self._waits(index, done):
+            if done >> slot & 1 or self.kinds[index] in tried or (self.before and self._waits(index, done)):
                 continue
             tried.add(self.kinds[index])
             following = self._follow(state, index)
@@ -224,7 +241,7 @@ class _Frontier:
                 successors.append(self._absorb(following[0], done | 1 << slot, used))
         spent = dict(used)
         for number, count in self.available.items():
-            if spent.get(number, 0) >= count or self._waits(self.example[number], done):
+            if spent.get(number, 0) >= count or (self.before and self._waits(self.example[number], done)):
                 continue
             following = self._follow(state, self.example[number])
             if following is not None and following[0] != state:
@@ -322,7 +339,7 @@ def _ignores_process(model: Model[Any], op: Operation) -> bool:
 
 
 def _total(used: Used) -> int:
-    return sum(count for _, count in used)
+    return sum([count for _, count in used])
 
 
 def _at_most(one: Used, other: Used) -> bool:

@@ -54,6 +54,8 @@ class Model(ABC, Generic[S]):
     anonymous: bool = False
     step_cost: int = 1
     """How many steps of a budget one call of `step` takes."""
+    is_spec: bool = False
+    """Whether it is a `SpecModel`. Asking this spares other checks the import of that class."""
 
     @abstractmethod
     def init(self) -> S:

@@ -33,6 +33,7 @@ class SpecModel(Model[frozenset[State]]):
 
     definition: ClassVar[Definition]
     step_cost = 20
+    is_spec = True
 
     def __init__(self) -> None:
         rehearsal = self._rehearsal = rehearse(self.definition)

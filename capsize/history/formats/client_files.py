@@ -16,7 +16,6 @@ from capsize.history.formats.mapping.field_names import part_of
 from capsize.history.formats.mapping.options import Chosen
 from capsize.history.formats.mapping.records import kind_of, records_of
 from capsize.history.formats.mapping.vocabulary import FIELDS, FURTHER_NAMES
-from capsize.history.formats.table.user_function import converted
 from capsize.history.operation import NEMESIS
 
 PEEKED = 200
@@ -137,6 +136,8 @@ def _clients_in(path: Path, chosen: Chosen) -> set[str]:
     """Return the clients in the first records of a log. Raises CapsizeError, or ValueError if it has no record."""
     lines, records = zip(*islice(records_of(path, kind_of(path, chosen), chosen), PEEKED), strict=True)
     if chosen.function is not None:
+        from capsize.history.formats.table.user_function import converted
+
         clients = [entry.client for entry in converted(path, chosen.function, lines, records)[1]]
     else:
         clients = [_client_of(record, chosen) for record in records if isinstance(record, dict)]

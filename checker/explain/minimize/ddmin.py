@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from typing import Any, TypeVar
 
 from capsize.checker.budget import Budget
-from capsize.checker.linearizability.general import decide_general
+from capsize.checker.linearizability.general import decide_general, decide_operations
 from capsize.checker.linearizability.outcome import Illegal
 from capsize.checker.linearizability.wgl import decide_wgl
 from capsize.checker.models.model import Model
@@ -53,11 +53,18 @@ class SearchBudget:
         """Return whether no steps are left."""
         return self.left <= 0
 
-    def impossible(self, operations: Sequence[Operation], model: Model[Any]) -> bool:
-        """Return whether the general engine proves that there is no order; False also if the steps run out."""
+    def impossible(self, operations: Sequence[Operation], model: Model[Any], *, is_plain: bool = False) -> bool:
+        """Return whether the general engine proves that there is no order; False also if the steps run out.
+
+        `is_plain` spares making a history: no two events share a time, and no state of `model` holds a boolean.
+        """
         if self.left <= 0 or not operations:
             return False
-        outcome = decide_general(History.of(operations), model, Budget(steps=min(self.left, STEPS_EACH)))
+        budget = Budget(steps=min(self.left, STEPS_EACH))
+        if is_plain:
+            outcome = decide_operations(operations, range(len(operations)), {}, model, budget)
+        else:
+            outcome = decide_general(History.of(operations), model, budget)
         self.spend(outcome.steps + len(operations))
         return isinstance(outcome, Illegal)
 

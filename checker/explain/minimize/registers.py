@@ -61,7 +61,8 @@ def shrunk(
         if op.call <= until
     ]
     kept = [item for item in kept if item.checked.ret is not None or item.transition.changes]
-    shrinking = _Shrinking(transitions.initial, budget)
+    times = [time for op in operations for time in (op.call_ns, op.return_ns) if time is not None]
+    shrinking = _Shrinking(transitions.initial, budget, tied=len(set(times)) < len(times))
     kept, known = shrinking.window(kept)
     if not kept:
         return None
@@ -78,11 +79,13 @@ def _item(kept: Kept, model: Model[Any]) -> Item:
 class _Shrinking:
     """Leaves out operations as long as the rest is impossible and the budget lasts."""
 
-    def __init__(self, initial: Value, budget: SearchBudget) -> None:
-        self.initial, self.budget = initial, budget
+    def __init__(self, initial: Value, budget: SearchBudget, *, tied: bool) -> None:
+        self.initial, self.budget, self.tied = initial, budget, tied
 
     def impossible(self, kept: Sequence[Kept], *, known: bool) -> bool:
-        return self.budget.left > 0 and self.budget.impossible(*self._to_check(kept, known=known))
+        return self.budget.left > 0 and self.budget.impossible(
+            *self._to_check(kept, known=known), is_plain=not self.tied
+        )
 
     def confirmed(self, kept: Sequence[Kept], *, known: bool) -> bool:
         """Return whether the independent oracle also finds them impossible."""
@@ -112,10 +115,15 @@ class _Shrinking:
     def fewer(self, kept: list[Kept], *, known: bool) -> list[Kept]:
         """Return the rest when no further operation can be left out."""
         whole = kept
+        possible: set[tuple[int, ...]] = set()  # many attempts settle on the same operations
 
         def attempt(some: list[Kept]) -> list[Kept] | None:
             settled = self._settled(some, whole)
-            return settled if len(settled) < len(kept) and self.impossible(settled, known=known) else None
+            calls = tuple(item.shown.call for item in settled)
+            if len(settled) < len(kept) and calls not in possible and self.impossible(settled, known=known):
+                return settled
+            possible.add(calls)
+            return None
 
         before: list[Kept] = []
         while kept != before and self.budget.left > 0:

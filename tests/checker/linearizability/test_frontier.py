@@ -64,6 +64,17 @@ def test_a_pending_write_may_take_effect_late_but_only_once() -> None:
     assert isinstance(judged(text.rstrip() + "\n        r->1                                      |--|\n"), Illegal)
 
 
+def test_a_short_key_that_the_relaxed_search_cannot_refute_needs_no_beam(monkeypatch) -> None:
+    monkeypatch.delattr(Frontier, "widening")
+    outcome = judged("""
+        w:1     |--|...
+        r->1         |--|
+        w:2              |--|
+        r->1                  |--|
+    """)
+    assert (type(outcome), outcome.reason["mode"]) == (Illegal, "exact")
+
+
 def test_a_covered_append_may_be_seen_by_nobody() -> None:
     text = """
         put:a      |--------|

@@ -7,6 +7,7 @@ is read once. Every step is verified. `edn_text` reads other lines and blocks, w
 from __future__ import annotations
 
 import re
+from functools import lru_cache
 from typing import Any
 
 import orjson
@@ -82,11 +83,10 @@ def _values(key: str, text: bytes, count: int) -> list[Any] | None:
     """Return the values in the lines of a column; None if one is not plain."""
     if key not in ("value", "key", "time"):
         items = text.split(b"\n")
-        different = list(set(items))
-        maps = _read_each([b"{:%b %b}" % (key.encode(), item) for item in different])
-        if maps is None or any(each.keys() != {key} for each in maps):
+        maps = {item: _read_field(key, item) for item in set(items)}
+        if any(each.keys() != {key} for each in maps.values()):
             return None
-        return list(map({item: each[key] for item, each in zip(different, maps, strict=True)}.__getitem__, items))
+        return list(map({item: each[key] for item, each in maps.items()}.__getitem__, items))
     parts = text.split(b'"')
     body = b"," + b"\0".join(parts[::2]).replace(b", ", b" ").replace(b" ", b",").replace(b"\n", b",")
     if b":" in body:
@@ -102,6 +102,12 @@ def _values(key: str, text: bytes, count: int) -> list[Any] | None:
         return None
     whole_times = key != "time" or float not in set(map(type, values))  # in EDN, 1.0 is the integer 1
     return values if len(values) == count and whole_times else None
+
+
+@lru_cache(maxsize=1024)
+def _read_field(key: str, item: bytes) -> dict[str, Any]:
+    """Return the map with only this field; an empty one if `item` is not plain."""
+    return (_read_each([b"{:%b %b}" % (key.encode(), item)]) or [{}])[0]
 
 
 def _any_shapes(lines: list[bytes], unread: dict[str, None]) -> MapColumns | None:

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
+from functools import lru_cache
 from pathlib import Path
 
 from capsize.errors import HistoryError
@@ -118,6 +119,7 @@ class _Lines:
         return rest[:end], rest[end:].strip()
 
 
+@lru_cache(maxsize=256)
 def _end_of_form(text: bytes) -> int:
     """Return where the first EDN form in `text` ends; 0 if it does not.
 
