@@ -17,6 +17,7 @@ import sys
 import time
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
+from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
@@ -32,6 +33,7 @@ from capsize.cluster.systems.nats import Nats
 from capsize.history import load_history
 from capsize.history.columns import History
 from capsize.history.operation import Operation
+from capsize.nemesis.scenario import built_in_scenario
 from capsize.workloads.framework import loading
 
 pytestmark = pytest.mark.known_bug
@@ -232,6 +234,15 @@ def test_every_command_names_its_sides_and_what_it_finds() -> None:
         assert set(item) - optional == {"name", "says", "reported", "command", "broken", "sound", "finds"}
         assert item["broken"] != item["sound"]
         assert "--seed" not in item["command"], "each run gets a seed of its own"
+
+
+def test_every_command_plays_one_test() -> None:
+    """The answer of a run describes only its first failure, which could be another bug."""
+    for item in (item for item in COMMANDS.values() if "program" not in item):
+        flags = dict(pairwise((*item["command"], *item["broken"])))
+        faults = flags.get("--faults", "default").split(",")
+        is_suite = faults[0].startswith("default") or (len(faults) > 1 and any(map(built_in_scenario, faults)))
+        assert "--schedule" in flags or "-k" in flags or not is_suite, item["name"]
 
 
 def test_every_file_and_module_that_a_command_names_exists() -> None:
