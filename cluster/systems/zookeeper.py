@@ -106,7 +106,8 @@ class ZooKeeper(System):
         listens on its name, which is `ANY` in the others' file `hosts`. Releases before 3.9 resolve the name first.
         """
         if peer is node:
-            sends_name = is_release(self.version) and tuple(map(int, re.findall(r"\d+", self.version))) >= (3, 9)
+            names = [self.version] if is_release(self.version) else map(str, self._jars().glob("zookeeper-[0-9]*.jar"))
+            sends_name = any(list(map(int, re.findall(r"\d+", Path(name).name))) >= [3, 9] for name in names)
             return f"{node.name if sends_name else ANY}:{node.listen('peer')[1]}:{node.listen('election')[1]}"
         host, port = peer.reach("peer", frm=node)
         return f"{host}:{port}:{peer.reach('election', frm=node)[1]}"
