@@ -35,7 +35,7 @@ _MAYBE_SECRET = re.compile(r"key|.*auth|authorization|bearer|encrypt|signature|s
 _ABOUT_A_SECRET = re.compile(r"file|path|dir|url|name|id|type|mode|method|policy|enabled|ttl|timeout|length|size|m?s")
 _GENERATED = re.compile(r"(?=.*[\dA-Z])(?=.*[A-Za-z])(?![./~])(?!.*\.[a-z]{2,4}$).{8,}")
 _RANDOM = re.compile(r"(?=.*[A-Z])(?=.*[\d-])\w[\w+=-]{9,}|(?=.*\d)(?=.*[a-z])[a-z\d]{20,}")
-"""In a variable or a configuration file, such a value may be a secret under any name."""
+"""In an argument, a variable or a configuration file, such a value may be a secret under any name."""
 _NO_VALUE = re.compile(r"(?i)|true|false|on|off|yes|no|none|null|[01]|\*+|\$\w+|\$\(.*|.*\{[\w.:-]*\}.*|<.*>")
 """A switch, the mask, or a placeholder."""
 _LOGIN = re.compile(r"""(?P<ssh>ssh)?://(?P<login>[^\s/?#"<>\\]*)@(?!sha256:)""", re.IGNORECASE)
@@ -76,7 +76,7 @@ def note_options(options: Mapping[str, object], prefix: str = "") -> None:
     """Note the secrets in the options of a system. `prefix` is `THEN` for those of an upgrade."""
     note_settings(options, Path())
     for name, value in options.items():
-        for stored in {stored_option(name, value), without_credentials(str(value))} - {str(value)}:
+        if (stored := stored_option(name, value)) != str(value):
             _given[prefix + name, stored] = str(value)
 
 
@@ -105,7 +105,7 @@ def note_settings(settings: object, folder: Path | None = None, name: str = "") 
 def note_command(argv: Sequence[str], env: Mapping[str, str], folder: Path | None = None) -> None:
     """Note the secrets in the arguments and variables of a program that runs in `folder`, or on a node."""
     note_settings([argv[1:], env], folder)
-    _note_random(map(str, env.values()))
+    _note_random(map(str, [*argv[1:], *env.values()]))
 
 
 def note_file(path: Path, name: str = "") -> None:
@@ -223,9 +223,10 @@ def is_masked(text: str) -> bool:
 
 
 def is_stored_as(name: str, given: str, stored: object) -> bool:
-    """Return whether `stored` is what capsize has stored of the value `given` of an option."""
+    """Return whether an option is unchanged, apart from its secrets. Another login, or none, fixes no bug."""
     note_options({name: given})
-    return stored in (given, MASK, stored_option(name, given), without_credentials(given))
+    forms = {without_credentials(each) for each in (given, MASK, stored_option(name, given))}
+    return isinstance(stored, str) and without_credentials(stored) in forms
 
 
 def lacking(options: Mapping[str, object]) -> list[str]:

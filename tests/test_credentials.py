@@ -209,10 +209,10 @@ def test_an_archive_stays_whole_even_if_a_secret_spans_two_parts(tmp_path):
 
 
 def test_a_random_value_under_any_name_is_masked_only_in_logs():
-    credentials.note_command(["server"], {"BLOB": "x7Kq92LmZp04", "MODE": "SERIALIZABLE"})
+    credentials.note_command(["server", "--join-with", "Zq81mmT0aa"], {"BLOB": "x7Kq92LmZp04", "MODE": "SERIALIZABLE"})
     credentials.note_content(b"blob = 9f86d081884c7d659a2feaa0", "kv.conf")
-    text = "x7Kq92LmZp04 SERIALIZABLE 9f86d081884c7d659a2feaa0"
-    assert (masked(text, Reach.PROSE), masked(text)) == ("*** SERIALIZABLE ***", text)
+    text = "Zq81mmT0aa x7Kq92LmZp04 SERIALIZABLE 9f86d081884c7d659a2feaa0"
+    assert (masked(text, Reach.PROSE), masked(text)) == ("*** *** SERIALIZABLE ***", text)
 
 
 def test_the_variables_of_a_container_are_searched():

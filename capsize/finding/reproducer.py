@@ -34,6 +34,8 @@ STATED = (
 UNUSED = ("name", "faults", "schedule", "pattern", "stop_at_anomaly", GIVEN)
 LOAD_FIELDS = ("workload", "skip_operations", "concurrency", "rate", "timeout_s")
 MIN_EVERY_S = 0.1
+CORE = "core.command"
+"""The --opt that gives the command of a driver again, if it has a secret."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -185,9 +187,10 @@ class SimulatedReproducer:
         self, system: str | None, options: Mapping[str, str], backend: str | None = None
     ) -> SimulatedReproducer:
         """Return the reproducer with the library of another system, or with further settings of system or core."""
-        system = system or self.system
+        system, options = system or self.system, dict(options)
+        core = options.pop(CORE, self.core)
         own = {name: value for name, value in options.items() if system is not None and name in load(system).options}
-        other = replace(self, system=system, options={**(self.options or {}), **own} or None)
+        other = replace(self, core=core, system=system, options={**(self.options or {}), **own} or None)
         fixed = {name: value for name, value in options.items() if name not in own}
         if not fixed:
             return other
@@ -200,13 +203,14 @@ class SimulatedReproducer:
         """Return whether the options change nothing."""
         stored = self.settings
         others = {name: value for name, value in options.items() if not is_stored_as(name, value, stored.get(name))}
+        others.pop(CORE, None)  # the fingerprint says whether it is the same program
         same = self.changed(None, {name: options[name] for name in options if name not in others})
         return same.changed(None, others) == same
 
     @property
     def settings(self) -> Mapping[str, Any]:
         """The values of --opt: those of the core, and those of the system."""
-        return {**self.trial.options.get("options", {}), **(self.options or {})}
+        return {**self.trial.options.get("options", {}), **(self.options or {}), CORE: self.core}
 
     def anchored(self, directory: Path) -> tuple[Path, SimulatedReproducer]:
         """Return the folder to run in, and the reproducer with paths from there."""

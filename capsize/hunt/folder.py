@@ -21,7 +21,7 @@ from pathlib import Path
 from typing import Any
 
 from capsize.cluster.backends.run_manifest import ProcessIdentity
-from capsize.credentials import with_secrets, without_credentials
+from capsize.credentials import with_secrets
 from capsize.errors import StoreError
 from capsize.finding.file import FILE
 from capsize.history import store
@@ -201,7 +201,7 @@ def _comparable(asked: Any) -> Any:
         return {name: _comparable(value) for name, value in asked.items()}
     if isinstance(asked, list | tuple):
         return list(map(_comparable, asked))
-    return without_credentials(masked(asked)) if isinstance(asked, str) else asked
+    return masked(asked) if isinstance(asked, str) else asked
 
 
 def _as_lines(results: Mapping[int, TrialResult]) -> str:

@@ -26,6 +26,7 @@ from typing import Any, Protocol
 import orjson
 
 from capsize.checker.liveness.majorities import CLAIMS
+from capsize.credentials import note_options, note_settings
 from capsize.diagnosis.crash_output import ProcessEnd
 from capsize.errors import AdapterError, UsageError
 from capsize.raft.quirks import Quirk
@@ -235,6 +236,8 @@ class Driver:
 def _argv(command: str) -> list[str]:
     """Return the arguments of the command that starts a driver; for a module in WebAssembly, those of its host."""
     argv = shlex.split(command)
+    note_options({"core": command})
+    note_settings([argv[1:], os.environ], Path())
     if len(argv) == 1 and argv[0].lower().endswith(".wasm"):
         from capsize.simulator.drivers.wasm.compiled import host_command
 

@@ -58,6 +58,21 @@ def test_shrink_and_replay_ask_for_the_option(capsize, capsys):
 
 
 @pytest.mark.slow
+def test_a_secret_in_the_command_of_a_driver_is_in_no_output_and_is_asked_for(capsize, capsys):
+    core, option = f"{SMALL[1]} --token PLANTED-1", f"mistake={URL}"
+    small = ["--core", core, *SMALL[2:], "--operations", "40", "--seed", "1"]
+    assert capsize("simulate", *small, "--store", "store", "--junit", "junit.xml") == 1
+    again = ["--opt", option, "--opt", f"core.command={core}"]
+    assert capsize("shrink", "store/latest", "--out", "f.json", "--workers", "1", *again) == 0
+    assert capsize("replay", "f.json", "--opt", option) == 254
+    printed = capsys.readouterr()
+    assert ("--opt core.command=…" in printed.err, "PLANTED" in printed.out + printed.err) == (True, False)
+    assert capsize("replay", "f.json", *again, "--json") == 1
+    assert json.loads(capsys.readouterr().out)["findings"][0]["changed"] is False
+    assert [path for path in Path().rglob("*") if path.is_file() and b"PLANTED" in path.read_bytes()] == []
+
+
+@pytest.mark.slow
 @pytest.mark.long
 def test_a_hunt_continues_and_keeps_its_finding(capsize):
     for runs in ("1", "2"):  # a hunt is busy as long as its process lives
@@ -69,23 +84,24 @@ def test_a_hunt_continues_and_keeps_its_finding(capsize):
     assert [finding["name"] for finding in findings if finding["gone"]] == []
 
 
-def test_a_hunt_continues_although_its_credentials_are_not_stored(tmp_path):
+def test_a_hunt_continues_although_its_credentials_are_not_stored(tmp_path, forget_secrets):
     (tmp_path / "h").mkdir()
     (tmp_path / "h" / "hunt.json").write_text(
         json.dumps({"version": 2, "seconds": 0, "runs": 0, "asked": {"opt": ["a=db://***@local"]}})
     )
+    parse_options([f"a={URL}"])
     assert choose_folder(tmp_path, "h", {"opt": (f"a={URL}",)}, 60, None).name == "h"
     assert choose_folder(tmp_path, "h", {"opt": ("a=db://hunter2@other",)}, 60, None).name == "h-2"
 
 
 @pytest.mark.parametrize(
-    ("stored", "is_same"), [("db://***@local", True), ("db://***@other", False), ("db://b@local", False)]
+    ("stored", "is_same"), [("db://***@local", True), ("db://local", True), ("db://***@other", False)]
 )
 def test_only_the_credentials_of_a_real_finding_may_be_added(tmp_path, stored, is_same):
     path = tmp_path / "system.toml"
     path.write_text('name = "kv"\n[node]\ncommand = ["true"]\n[client]\ncommand = ["true"]\n[options]\ndb = ""\n')
     reproducer = RealReproducer(RunConfig(seed=1, system=str(path), options={"db": stored}), Schedule((), 1))
-    assert reproducer.has_settings({"db": URL}) is is_same
+    assert reproducer.has_settings({"db": URL}) is reproducer.has_settings({"db": "db://local"}) is is_same
 
 
 def test_a_download_needs_no_credentials_and_stars_in_a_password_are_no_mask():
