@@ -40,7 +40,8 @@ def _are_texts(result: object) -> bool:
     return isinstance(result, tuple | list) and all(isinstance(argument, str) for argument in result)
 
 
-def _are_texts_by_name(result: object) -> bool:
+def are_texts_by_name(result: object) -> bool:
+    """Return whether it is a dict of texts."""
     return isinstance(result, Mapping) and all(isinstance(k, str) and isinstance(v, str) for k, v in result.items())
 
 
@@ -65,12 +66,12 @@ HOOK_TABLE: Mapping[str, HookRow] = {
     "client": HookRow(returns="a Client", capability=False, request=False),
     "own_client": HookRow(returns="a Client or None", capability=False, request=False),
     "refuses": HookRow(
-        returns="a dict: capability -> why", accepts=_are_texts_by_name, capability=False, request=False, constant=True
+        returns="a dict: capability -> why", accepts=are_texts_by_name, capability=False, request=False, constant=True
     ),
     "forgets": HookRow(returns="a reason, or an empty string", capability=False, constant=True),
     "unchecked": HookRow(
         returns="a dict: check -> why it did not run",
-        accepts=_are_texts_by_name,
+        accepts=are_texts_by_name,
         capability=False,
         constant=True,
     ),
@@ -86,7 +87,7 @@ HOOK_TABLE: Mapping[str, HookRow] = {
         accepts=lambda result: isinstance(result, Mapping),
     ),
     "failpoints": HookRow(
-        returns="a dict: name -> one line of description", accepts=_are_texts_by_name, request=False, constant=True
+        returns="a dict: name -> one line of description", accepts=are_texts_by_name, request=False, constant=True
     ),
     "arm": HookRow(),
     "replica": HookRow(

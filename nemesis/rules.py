@@ -59,6 +59,10 @@ def rule_of(test_name: str, anomaly: str | None) -> Rule | None:
     return min(rules_of(test_name), key=lambda rule: (rule.area == "reads") != (anomaly == "stale-read"), default=None)
 
 
+LATE_MESSAGE = "No test catches it yet: one message must arrive a whole election late."
+BY_OPERATOR = "It needs an operator's step, which no default run takes."
+TRANSACTIONS = "It needs a workload with transactions."
+
 RULES: tuple[Rule, ...] = (
     Rule(
         "one-vote",
@@ -83,11 +87,9 @@ RULES: tuple[Rule, ...] = (
         "§5.2; thesis §9.6",
         (),
         (
-            Uncaught(
-                "vote.accept_stale_response", "No test catches it yet: one message must arrive a whole election late."
-            ),
+            Uncaught("vote.accept_stale_response", LATE_MESSAGE),
             Uncaught("vote.count_duplicates", "Nothing outside shows it: TCP delivers no message twice."),
-            Uncaught("vote.prevote_counts", "No test catches it yet: one message must arrive a whole election late."),
+            Uncaught("vote.prevote_counts", LATE_MESSAGE),
         ),
     ),
     Rule(
@@ -115,7 +117,7 @@ RULES: tuple[Rule, ...] = (
         ("election:higher-term",),
         (
             Caught("term.no_stepdown", "election:higher-term"),
-            Uncaught("term.accept_stale_ae", "No test catches it yet: one message must arrive a whole election late."),
+            Uncaught("term.accept_stale_ae", LATE_MESSAGE),
         ),
     ),
     Rule(
@@ -159,9 +161,7 @@ RULES: tuple[Rule, ...] = (
         ("old-leader:cut-off", "leader/cut/commands/hundreds/plain/leads"),
         (
             Caught("log.no_prev_check", "election:longer-log"),
-            Uncaught(
-                "log.prev0_blind_append", "No test catches it yet: one message must arrive a whole election late."
-            ),
+            Uncaught("log.prev0_blind_append", LATE_MESSAGE),
             Uncaught(
                 "snap.boundary_ae", "No test catches it yet: a conflict must lie exactly at the index of the snapshot."
             ),
@@ -187,7 +187,7 @@ RULES: tuple[Rule, ...] = (
         ("second-term:acknowledged",),
         (
             Caught("log.acks_not_reset", "second-term:acknowledged"),
-            Uncaught("log.stale_ack", "No test catches it yet: one message must arrive a whole election late."),
+            Uncaught("log.stale_ack", LATE_MESSAGE),
             Caught("log.ack_own_last_index", "lost-tail"),
         ),
     ),
@@ -248,8 +248,8 @@ RULES: tuple[Rule, ...] = (
             Caught("sm.random", "no-fault"),
             Caught("sm.map_order", "no-fault"),
             Caught("sm.local_error", "restart"),
-            Uncaught("txn.two_halves", "It needs a workload with transactions."),
-            Uncaught("txn.early_reads", "It needs a workload with transactions."),
+            Uncaught("txn.two_halves", TRANSACTIONS),
+            Uncaught("txn.early_reads", TRANSACTIONS),
         ),
     ),
     Rule(
@@ -306,9 +306,9 @@ RULES: tuple[Rule, ...] = (
             Uncaught("apply.twice_after_restart", "Registers hide it; `restart` catches it with `--workload append`."),
             Caught("recover.append_after_torn_tail", "restart:power"),
             Uncaught("recover.crc_truncate_middle", "It needs damage to synced data, which no default run does."),
-            Uncaught("upgrade.old_records_lose_client", "It needs an operator's step, which no default run takes."),
-            Uncaught("force.drops_log", "It needs an operator's step, which no default run takes."),
-            Uncaught("restore.skips_source", "It needs an operator's step, which no default run takes."),
+            Uncaught("upgrade.old_records_lose_client", BY_OPERATOR),
+            Uncaught("force.drops_log", BY_OPERATOR),
+            Uncaught("restore.skips_source", BY_OPERATOR),
         ),
     ),
     Rule(
@@ -383,7 +383,7 @@ RULES: tuple[Rule, ...] = (
             ),
             Caught("snap.state_lags", "restart:snapshot"),
             Caught("snap.not_loaded", "restart:snapshot"),
-            Uncaught("txn.cut_by_snapshot", "It needs a workload with transactions."),
+            Uncaught("txn.cut_by_snapshot", TRANSACTIONS),
         ),
     ),
     Rule(

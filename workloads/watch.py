@@ -72,28 +72,24 @@ class Watches(Workload):
         make = system.client
 
         def client(node: Node, process: int) -> Client:
-            return Watcher(self, GuardedClient(make(node, process)))
+            return Watcher(self, make(node, process))
 
         system.client = client  # type: ignore[method-assign]
         return system
 
 
-class Watcher(Client):
+class Watcher(GuardedClient):
     """A client that remembers how far it has watched, and lets the system's own client continue from there."""
 
     def __init__(self, workload: Watches, client: Client) -> None:
+        super().__init__(client)
         self.workload = workload
-        self.client = client
         self.next_revision: int | None = None
-
-    def open(self) -> None:
-        self.client.timeout_s = self.timeout_s
-        self.client.open()
 
     def close(self) -> None:
         if self.next_revision is not None:
             self.workload.left.append(self.next_revision)
-        self.client.close()
+        super().close()
 
     def invoke(self, op: Invocation) -> Reply:
         if op.f == "replay":
@@ -103,9 +99,9 @@ class Watcher(Client):
             return reply
         if op.f == "read":
             at = (self.next_revision or self.workload.newest + 1) - 1
-            reply = self.client.invoke(Invocation("read", op.key, at))
+            reply = super().invoke(Invocation("read", op.key, at))
             return Reply(reply.result, {**reply.meta, "at": at})
-        reply = self.client.invoke(op)
+        reply = super().invoke(op)
         self._note_revision(reply.meta.get("revision"))
         return reply
 
@@ -119,7 +115,7 @@ class Watcher(Client):
 
     def _changes(self, start: int) -> tuple[Reply, int]:
         """Return the changes from revision `start` on, and the revision from which to continue."""
-        reply = self.client.invoke(Invocation("watch", None, start))
+        reply = super().invoke(Invocation("watch", None, start))
         result: Any = reply.result
         shown = [(revision, tuple(item for item in changes if item[0] != READY_KEY)) for revision, changes in result]
         last = max((revision for revision, _ in shown), default=0)

@@ -8,7 +8,8 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 
 from capsize.checker.assumptions.fit import Fit
-from capsize.checker.assumptions.recheck import Key, server_of
+from capsize.checker.assumptions.recheck import Key
+from capsize.checker.explain.anomalies.phrases import server
 from capsize.checker.models.model import typed
 from capsize.history.cluster.active_faults import ActiveFault, faults_between
 from capsize.history.cluster.timeline import Timeline
@@ -38,7 +39,7 @@ class Occasions:
 
     def _of_operation(self, fit: Fit, row: int) -> bool:
         op = self.history[row]
-        nodes = {server_of(op), op.node}
+        nodes = {server(op), op.node}
         end_ns = max(op.call_ns, op.return_ns or 0, self.history.gave_up.get(row, 0))
         if fit.family == "old":
             return self._was_disturbed(nodes, op.call_ns - CATCH_UP_NS, end_ns)

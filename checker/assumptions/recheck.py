@@ -13,6 +13,7 @@ import numpy.typing as npt
 
 from capsize.checker.assumptions.unapplied import UNAPPLIED, WithUnapplied
 from capsize.checker.budget import Budget
+from capsize.checker.explain.anomalies.phrases import server
 from capsize.checker.explain.effects import PLAIN_WRITES, asked, changed_nothing, observed, written
 from capsize.checker.linearizability.engines import FRONTIER, UNIQUE, check_keys
 from capsize.checker.linearizability.one_by_one import KeyOutcome
@@ -89,7 +90,7 @@ class Key:
     @cached_property
     def servers(self) -> npt.NDArray[np.str_]:
         """The node that answered each operation if its answer names one, else the node that got it, else ""."""
-        return np.array([server_of(op) for op in self.operations])
+        return np.array([server(op) for op in self.operations])
 
     @cached_property
     def shown(self) -> set[object]:
@@ -117,11 +118,6 @@ class Key:
         """Return the numbers of these operations in the whole history."""
         rows: list[int] = self.columns.row[chosen].tolist()
         return rows
-
-
-def server_of(op: Operation) -> str:
-    """Return the node that answered `op` if its answer names one, else the node that got it, else ""."""
-    return str(op.meta.get("served_by") or op.node or "")
 
 
 class Recheck:

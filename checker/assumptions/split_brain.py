@@ -10,7 +10,8 @@ from typing import NamedTuple
 
 import numpy as np
 
-from capsize.checker.assumptions.recheck import Key, server_of
+from capsize.checker.assumptions.recheck import Key
+from capsize.checker.explain.anomalies.phrases import server
 from capsize.checker.explain.effects import observed, written
 from capsize.checker.models.model import typed
 from capsize.history.operation import Operation
@@ -53,9 +54,9 @@ def _of_key(key: Key) -> Iterator[Sighting]:
             missed = [write for write in writes if since < write.call and (write.ret or 0) < op.call]
             yield Sighting(
                 op.call,
-                server_of(op),
-                {server_of(write): write.call for write in sorted(shown, key=lambda write: write.call)},
-                {server_of(write): write.call for write in reversed(missed)},
+                server(op),
+                {server(write): write.call for write in sorted(shown, key=lambda write: write.call)},
+                {server(write): write.call for write in reversed(missed)},
             )
 
 

@@ -78,16 +78,17 @@ def _without_echoes(reports: Sequence[LoggedReport], history: History) -> list[L
     """Leave out the reports that clients sent as values: a server may log a value as it is."""
     if not reports:
         return []
-    sent = {line.rstrip() for value in history.table for text in _texts_in(value) for line in text.splitlines()}
+    sent = {line.rstrip() for value in history.table for text in texts_in(value) for line in text.splitlines()}
     return [logged for logged in reports if not sent.issuperset(logged.report.lines[:2])]
 
 
-def _texts_in(value: object) -> Iterator[str]:
+def texts_in(value: object) -> Iterator[str]:
+    """Yield the texts in a value of an operation, at any depth."""
     if isinstance(value, str):
         yield value
     elif isinstance(value, tuple):
         for item in value:
-            yield from _texts_in(item)
+            yield from texts_in(item)
 
 
 def _anomaly_name(report: Report) -> str:

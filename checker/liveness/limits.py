@@ -127,3 +127,14 @@ class Limits:
     def after_heal_s(self, *, of_cluster: bool) -> float:
         """Return the limit after the last heal."""
         return max(self.recovery_s, self.cluster_s if of_cluster else self.node_s)
+
+
+def merge_spans(spans: Iterable[tuple[int, int]]) -> list[tuple[int, int]]:
+    """Return spans of time in order, with those that overlap joined."""
+    merged: list[tuple[int, int]] = []
+    for begin_ns, end_ns in sorted(spans):
+        if merged and begin_ns <= merged[-1][1]:
+            merged[-1] = merged[-1][0], max(merged[-1][1], end_ns)
+        else:
+            merged.append((begin_ns, end_ns))
+    return merged

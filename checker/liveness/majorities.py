@@ -12,7 +12,7 @@ from itertools import combinations, pairwise
 
 from capsize.checker.liveness.limits import CLAIMS as CLAIMS
 from capsize.checker.liveness.limits import PARTIAL_PARTITION as PARTIAL_PARTITION
-from capsize.checker.liveness.limits import SLOWER_RESTART, Limits, ns
+from capsize.checker.liveness.limits import SLOWER_RESTART, Limits, merge_spans, ns
 from capsize.checker.liveness.limits import STALLED_DISK as STALLED_DISK
 from capsize.checker.liveness.vitals import Vitals
 from capsize.history.cluster.node_status import LETTERS
@@ -130,13 +130,7 @@ class Majorities:
                 end_ns = fault.over_ns if is_over else fault.time_ns("inject")  # a hand-over cuts nodes off before that
                 if end_ns is not None and end_ns <= until_ns:
                     spans.append((fault.start_ns, end_ns))
-        outages: list[Span] = []
-        for start_ns, end_ns in sorted(spans):
-            if outages and start_ns <= outages[-1][1]:
-                outages[-1] = outages[-1][0], max(outages[-1][1], end_ns)
-            else:
-                outages.append((start_ns, end_ns))
-        return outages
+        return merge_spans(spans)
 
     def _first_role_ns(self, node: str, since_ns: int) -> int:
         """Return when the node first reported a role in Raft after this time. In term 0 it is still starting."""

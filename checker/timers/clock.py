@@ -11,13 +11,12 @@ from collections.abc import Collection, Iterator, Sequence
 from itertools import accumulate, pairwise
 
 from capsize.checker.liveness.limits import LINE as LIMITS
-from capsize.checker.liveness.limits import Limits, ns
+from capsize.checker.liveness.limits import Limits, merge_spans, ns
 from capsize.checker.spec.timers import Delay
 from capsize.checker.timers.disturbances import (
     Span,
     classify_requests,
     held_up,
-    merge_spans,
     overlaps,
     recorded_disturbances,
 )

@@ -5,7 +5,7 @@ from __future__ import annotations
 import statistics
 from bisect import bisect_left
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 
 from capsize.checker.cluster.trouble import Kind, every_trouble
 from capsize.checker.liveness.limits import Limits, ns
@@ -103,14 +103,3 @@ def _elections(history: History, election_ns: int) -> Iterator[Span]:
         yield begin_ns, time_ns
         since_ns[group] = None if value.get("leader") else begin_ns
     yield from ((begin_ns, NEVER_NS) for begin_ns in since_ns.values() if begin_ns is not None)
-
-
-def merge_spans(spans: Iterable[Span]) -> list[Span]:
-    """Return spans in order, with those that overlap joined."""
-    merged: list[Span] = []
-    for begin_ns, end_ns in sorted(spans):
-        if merged and begin_ns <= merged[-1][1]:
-            merged[-1] = merged[-1][0], max(merged[-1][1], end_ns)
-        else:
-            merged.append((begin_ns, end_ns))
-    return merged

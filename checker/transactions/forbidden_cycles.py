@@ -7,7 +7,6 @@ transaction comes after another one that was called after its own return.
 
 from __future__ import annotations
 
-from collections import deque
 from functools import cached_property
 from typing import NamedTuple
 
@@ -183,23 +182,8 @@ class OneReplacement(Forbidden):
 
 def _nearest_later(back: Graph, node: int, calls: Ints, returned: int, most: int) -> list[int]:
     """Return at most `most` edges from the nearest earlier node that was called after `returned`; else []."""
-    came: dict[int, tuple[int, int]] = {node: (-1, -1)}
-    queue = deque([(node, 0)])
-    while queue:
-        at, far = queue.popleft()
-        if returned < calls[at] < NEVER and at != node:
-            path: list[int] = []
-            while at != node:
-                at, edge = came[at]
-                path.append(edge)
-            return path
-        if far >= most:
-            continue
-        for earlier, edge in back.following(at):
-            if earlier not in came:
-                came[earlier] = (at, edge)
-                queue.append((earlier, far + 1))
-    return []
+    path = back.nearest(node, lambda at: returned < calls[at] < NEVER and at != node, most=most)
+    return (path or [])[::-1]
 
 
 def _smallest_cycle(graph: Graph, starts: int) -> list[int]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from functools import cached_property
 
 import numpy as np
@@ -73,6 +73,30 @@ class Graph:
         """Return (next node, edge) for each edge from `node`."""
         span = slice(int(self.heads[node]), int(self.heads[node + 1]))
         return zip(self.targets[span].tolist(), self.edges[span].tolist(), strict=True)
+
+    def nearest(
+        self,
+        start: int,
+        wanted: Callable[[int], object],
+        allowed: Callable[[int], object] = lambda _: True,
+        most: int = 1 << 62,
+    ) -> list[int] | None:
+        """Return the edges of a shortest path to a wanted node: at most `most`, through allowed nodes only."""
+        came: dict[int, tuple[int, int]] = {start: (-1, -1)}
+        queue = deque([(start, 0)])
+        while queue:
+            node, far = queue.popleft()
+            if wanted(node):
+                path: list[int] = []
+                while node != start:
+                    node, edge = came[node]
+                    path.append(edge)
+                return path[::-1]
+            for following, edge in self.following(node) if far < most else ():
+                if following not in came and allowed(following):
+                    came[following] = (node, edge)
+                    queue.append((following, far + 1))
+        return None
 
     def path(self, start: int, goal: int, *, within: set[int] | None = None, most: int = 1 << 62) -> list[int] | None:
         """Return the edges of a shortest path with 1 to `most` edges; None if there is none."""

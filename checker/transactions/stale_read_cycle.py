@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-from collections import deque
-from collections.abc import Callable
-
 import numpy as np
 
 from capsize.checker.transactions.causal_levels import Commits
@@ -71,37 +68,15 @@ def _way(commits: Commits, first: int, then: int) -> list[Dependency]:
         columns = known.source, known.target, known.kind, known.key
         return [Dependency(*(int(column[edge]) for column in columns)) for edge in edges]
 
-    back = _nearest(
-        commits.past.before, then, lambda node: node == first, lambda node: position[node] >= position[first]
-    )
+    before = commits.past.before
+    back = before.nearest(then, lambda node: node == first, lambda node: position[node] >= position[first])
     if back is not None:
         return steps(back[::-1])
     # Only real time connects them: a transaction that knew of `first` returned before one was called that `then` knew.
     returned = int(commits.reached[0][first])
-    back = _nearest(commits.past.before, then, lambda node: table.call[node] > returned) or []
+    back = before.nearest(then, lambda node: table.call[node] > returned) or []
     later = int(known.source[back[-1]]) if back else then
     after = Graph(table.count, known.source, known.target)
-    onward = _nearest(after, first, lambda node: table.ret[node] < table.call[later]) or []
+    onward = after.nearest(first, lambda node: table.ret[node] < table.call[later]) or []
     earlier = int(known.target[onward[-1]]) if onward else first
     return [*steps(onward), Dependency(earlier, later, TIME, -1), *steps(back[::-1])]
-
-
-def _nearest(
-    graph: Graph, start: int, wanted: Callable[[int], object], allowed: Callable[[int], object] = lambda _: True
-) -> list[int] | None:
-    """Return the edges of a shortest path from `start` to a wanted node, through allowed nodes only."""
-    came: dict[int, tuple[int, int]] = {start: (-1, -1)}
-    queue = deque([start])
-    while queue:
-        node = queue.popleft()
-        if wanted(node):
-            path: list[int] = []
-            while node != start:
-                node, edge = came[node]
-                path.append(edge)
-            return path[::-1]
-        for following, edge in graph.following(node):
-            if following not in came and allowed(following):
-                came[following] = (node, edge)
-                queue.append(following)
-    return None

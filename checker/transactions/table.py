@@ -83,7 +83,7 @@ def transactions_of(history: History) -> Transactions:
     Raises HistoryError for an invalid micro-operation, and if clients wrote one value twice to a key: then a read does
     not show which of the two writes it saw.
     """
-    rows = np.flatnonzero(history.columns.f == _f_code(history, "txn"))
+    rows = np.flatnonzero(history.columns.f == (history.words.index("txn") if "txn" in history.words else -1))
     try:
         return _transactions(history, rows)
     except HistoryError as error:
@@ -189,10 +189,6 @@ def _last_reads(history: History) -> int:
     began = Timeline.of(history).began_ns("final")
     late = history.columns.call[history.columns.call_ns >= (NEVER if began is None else began)]
     return int(late[0]) if len(late) else NEVER
-
-
-def _f_code(history: History, f: str) -> int:
-    return history.words.index(f) if f in history.words else -1
 
 
 class _Reader:

@@ -8,7 +8,7 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from capsize.cluster.hook_table import HOOK_TABLE
+from capsize.cluster.hook_table import HOOK_TABLE, are_texts_by_name
 from capsize.cluster.roles import are_roles
 from capsize.cluster.system import OPTIONAL, RareState, System
 
@@ -41,7 +41,7 @@ def validate(cls: object) -> list[str]:
     problems: list[str] = []
     for name, signature in HOOKS.items():
         if name in cls.__abstractmethods__:
-            problems.append(f"{name}{_shown(signature)} is missing")
+            problems.append(f"{name}{signature} is missing".replace("'", ""))
         elif getattr(cls, name) is not getattr(System, name):
             problems += _hook_problems(cls, name, signature)
     for name, member in vars(cls).items():
@@ -77,7 +77,7 @@ def _attribute_problems(cls: type[System]) -> list[str]:
         for attribute, (expected, fits) in ATTRIBUTES.items()
         if not fits(getattr(cls, attribute))
     ]
-    if _is_texts_by_name(cls.left_out):
+    if are_texts_by_name(cls.left_out):
         known = ", ".join(OPTIONAL)
         problems += [
             f"left_out names {hook!r}; expected one of {known}" for hook in cls.left_out if hook not in OPTIONAL
@@ -90,7 +90,7 @@ def _attribute_problems(cls: type[System]) -> list[str]:
         if not re.fullmatch(r"[A-Za-z0-9_-]+", name):
             problems.append(f"roles: {name!r} is not a name; use letters, digits, '-' and '_'")
     options: Any = cls.options
-    if not _is_texts_by_name(options):
+    if not are_texts_by_name(options):
         return problems
     drawn: Any = cls.drawn
     if not isinstance(drawn, Mapping) or not all(name in options and values for name, values in drawn.items()):
@@ -106,7 +106,7 @@ def _pattern_problems(cls: type[System]) -> list[str]:
     """Return the attributes' regular expressions that do not compile."""
     patterns = {
         "moments": cls.moments if _are_names(cls.moments, tuple, list) else (),
-        "alarms": cls.alarms if _is_texts_by_name(cls.alarms) else (),
+        "alarms": cls.alarms if are_texts_by_name(cls.alarms) else (),
         "states": [state.seen for state in cls.states.values()] if _are_states(cls.states) else (),
     }
     problems: list[str] = []
@@ -123,10 +123,6 @@ def _are_states(value: object) -> bool:
     return isinstance(value, Mapping) and all(isinstance(state, RareState) for state in value.values())
 
 
-def _is_texts_by_name(value: object) -> bool:
-    return isinstance(value, Mapping) and all(isinstance(k, str) and isinstance(v, str) for k, v in value.items())
-
-
 def _are_names(value: Any, *kinds: type) -> bool:
     if not isinstance(value, kinds):
         return False
@@ -137,23 +133,16 @@ def _are_names(value: Any, *kinds: type) -> bool:
 ATTRIBUTES: Mapping[str, tuple[str, Callable[[Any], bool]]] = {
     "name": ("a word, e.g. name = 'etcd'", lambda value: isinstance(value, str) and bool(value)),
     "lacks": ("a set of operations, e.g. {'cas'}", lambda value: _are_names(value, set, frozenset)),
-    "node_count": (
-        "a number of nodes, or 0 for any number",
-        lambda value: type(value) is int and value >= 0,
-    ),
+    "node_count": ("a number of nodes, or 0 for any number", lambda value: type(value) is int and value >= 0),
     "roles": ("a dict: name -> Role", are_roles),
     "deduplicates_requests": ("True or False", lambda value: isinstance(value, bool)),
     "downgrades": ('"always", "series", "settings" or ""', lambda value: value in ("always", "series", "settings", "")),
     "workloads": ("a tuple of workloads, e.g. ('register',)", lambda value: _are_names(value, tuple, list)),
-    "unfair": ("a dict: what a fault does or needs -> why it is unfair", _is_texts_by_name),
-    "left_out": ("a dict: optional hook -> why the adapter does not have it", _is_texts_by_name),
-    "options": ("a dict: option name -> one line of description", _is_texts_by_name),
+    "unfair": ("a dict: what a fault does or needs -> why it is unfair", are_texts_by_name),
+    "left_out": ("a dict: optional hook -> why the adapter does not have it", are_texts_by_name),
+    "options": ("a dict: option name -> one line of description", are_texts_by_name),
 }
 """Attribute -> what it must be, as text and as a test."""
-
-
-def _shown(signature: inspect.Signature) -> str:
-    return str(signature).replace("'", "")
 
 
 def brief(value: object) -> str:

@@ -23,7 +23,7 @@ S = TypeVar("S", bound=System)
 def guard(system: S) -> S:
     """Wrap every hook of `system`: a hook that fails, hangs or returns a wrong type then raises AdapterError."""
     for name in HOOKS:
-        if not _guarded(getattr(system, name)):
+        if getattr(getattr(system, name), "capsize_guarded", False) is not True:
             setattr(system, name, _guard_hook(system, name, getattr(system, name)))
     return system
 
@@ -78,7 +78,3 @@ def _bounded(where: str, system: System, name: str, hook: Callable[..., Any], ar
             remedy = f"{attribute} gives it longer" if attribute else "this limit is fixed"
             raise AdapterError(f"{where} did not return within {within_s:g} s; {remedy}") from None
         raise AdapterError(f"{where} raised {in_words(error)}{line_of(error)}") from error
-
-
-def _guarded(hook: Any) -> bool:
-    return getattr(hook, "capsize_guarded", False) is True

@@ -10,6 +10,7 @@ import json
 import struct
 import time
 from collections.abc import Collection, Mapping
+from contextlib import closing
 from typing import Any
 
 from capsize.cluster.backends.local import LocalNode
@@ -121,13 +122,10 @@ class Dqlite(System):
             for peer in self.nodes:
                 Stream(peer.reach("api"), 1.0).close()
             self._complete = True
-        client = DqliteClient(node, linearizable=False)
-        client.timeout_s = 1.0
-        client.open()
-        try:
+        with closing(DqliteClient(node, linearizable=False)) as client:
+            client.timeout_s = 1.0
+            client.open()
             answer = client.ask(LEADER, struct.pack("<Q", 0))
-        finally:
-            client.close()
         address = answer[8:].partition(b"\0")[0].decode()
         leader = next((peer.name for peer in self.nodes if _address(peer) == address), None)
         return NodeStatus(node.name, role="leader" if leader == node.name else "follower", leader=leader)

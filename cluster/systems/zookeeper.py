@@ -9,6 +9,7 @@ from __future__ import annotations
 import hashlib
 import json
 import re
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
@@ -141,17 +142,14 @@ class ZooKeeper(System):
 
     def status(self, node: Node) -> NodeStatus:
         base_index = self._snapshots.base_index(node)  # first, or it might be newer than the applied index
-        stream = Stream(node.reach("client"), 1.0)
         fields: dict[str, str] = {}
-        try:
+        with closing(Stream(node.reach("client"), 1.0)) as stream:
             stream.send(b"srvr")
             while "Mode" not in fields:
                 name, _, value = stream.line().decode().partition(": ")
                 if name.startswith("This ZooKeeper instance is not currently serving"):
                     return NodeStatus(node.name, role="candidate")
                 fields[name] = value
-        finally:
-            stream.close()
         zxid = int(fields["Zxid"], 16)
         # The epoch comes from the last transaction, so a new leader may still report the old one.
         return NodeStatus(
@@ -160,9 +158,8 @@ class ZooKeeper(System):
 
     def replica(self, node: Node, at: int | None) -> tuple[int, str]:
         """Return the id of the last transaction, and a digest of all data."""
-        client = ZooKeeperClient(node, "local")
-        client.open()
-        try:
+        with closing(ZooKeeperClient(node, "local")) as client:
+            client.open()
             names, stat = client.children("/")
             contents: list[Any] = []
             last = max(stat.changed, stat.children_changed)
@@ -171,6 +168,4 @@ class ZooKeeper(System):
                 elements, stat = client.children(f"/{name}")
                 contents.append((name, value, stat.changed, sorted(elements)))
                 last = max(last, stat.changed, stat.children_changed)
-        finally:
-            client.close()
         return last, hashlib.sha256(json.dumps(contents).encode()).hexdigest()[:16]

@@ -8,7 +8,8 @@ from __future__ import annotations
 
 import json
 import struct
-from collections.abc import Mapping, Sequence
+from collections.abc import Generator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass
 from urllib.parse import quote, unquote
 
@@ -63,6 +64,16 @@ class Refusal(DefiniteError):
         self.code = code
 
 
+@contextmanager
+def _unless(*codes: int) -> Generator[None]:
+    """Go on after the block if the server refuses it with one of these codes."""
+    try:
+        yield
+    except Refusal as error:
+        if error.code not in codes:
+            raise
+
+
 class ZooKeeperClient(Client):
     """One logical process: a session with one server. `reads` is "linearizable", "sync" or "local"."""
 
@@ -103,24 +114,18 @@ class ZooKeeperClient(Client):
     def latest(self, key: Value) -> Versioned:
         """Read a key. Its revision is the znode's version plus one, or 0 if there is no znode."""
         self.catch_up()
-        try:
+        with _unless(NO_NODE):
             return self._versioned(key)
-        except Refusal as error:
-            if error.code == NO_NODE:
-                return Versioned(None, 0)
-            raise
+        return Versioned(None, 0)
 
     def write_if(self, key: Value, value: Value, revision: int) -> Mapping[str, Value] | None:
         """Write if the key still has this revision (0: does not exist); return None if not."""
-        try:
+        with _unless(BAD_VERSION, NODE_EXISTS):
             if revision == 0:
                 self.create(_path(key), value)
                 return self._meta(1)
             return self._meta(self.set(_path(key), value, revision - 1).version + 1)
-        except Refusal as error:
-            if error.code in (BAD_VERSION, NODE_EXISTS):
-                return None
-            raise
+        return None
 
     def catch_up(self) -> None:
         """Make sure that the server has all writes that were acknowledged until now, as `reads` demands."""
@@ -130,17 +135,11 @@ class ZooKeeperClient(Client):
             self.ask(SYNC, _text("/"))
 
     def _write(self, key: Value, value: Value) -> Stat:
-        try:
+        with _unless(NO_NODE):
             return self.set(_path(key), value, ANY_VERSION)
-        except Refusal as error:
-            if error.code != NO_NODE:
-                raise
-        try:
+        with _unless(NODE_EXISTS):
             self.create(_path(key), value)
             return Stat(0, 0, 0)
-        except Refusal as error:
-            if error.code != NODE_EXISTS:
-                raise
         return self.set(_path(key), value, ANY_VERSION)
 
     def latest_of(self, keys: Sequence[Value]) -> tuple[Sequence[Versioned], None]:
@@ -162,16 +161,10 @@ class ZooKeeperClient(Client):
 
     def _read_or_create(self, key: Value) -> Versioned:
         """Read a key; first create an empty znode if there is none, because transactions check existing versions."""
-        try:
+        with _unless(NO_NODE):
             return self._versioned(key)
-        except Refusal as error:
-            if error.code != NO_NODE:
-                raise
-        try:
+        with _unless(NODE_EXISTS):
             self.create(_path(key), None)
-        except Refusal as error:
-            if error.code != NODE_EXISTS:
-                raise
         return self._versioned(key)
 
     def _versioned(self, key: Value) -> Versioned:
@@ -254,25 +247,16 @@ class SetClient(ZooKeeperClient):
         if op.f != "read":
             return super().invoke(op)
         self.catch_up()
-        try:
+        names: list[str] = []
+        with _unless(NO_NODE):
             names, _ = self.children(path)
-        except Refusal as error:
-            if error.code != NO_NODE:
-                raise
-            names = []
         return Reply(tuple(freeze(json.loads(unquote(name))) for name in names), {"served_by": self.node.name})
 
     def _add(self, path: str, element: str) -> None:
-        try:
+        with _unless(NO_NODE):
             return self.create(element, None)
-        except Refusal as error:
-            if error.code != NO_NODE:
-                raise
-        try:
+        with _unless(NODE_EXISTS):
             self.create(path, None)
-        except Refusal as error:
-            if error.code != NODE_EXISTS:
-                raise
         return self.create(element, None)
 
 

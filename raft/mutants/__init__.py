@@ -8,28 +8,16 @@ from __future__ import annotations
 
 import difflib
 import importlib
+import pkgutil
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from functools import cache
 from typing import Any, TypeVar
 
 from ..core import Core
 from ..persistence.storage import DiskStorage
 from ..runtime.recovery import Recovery
 from ..state_machine import StateMachine
-
-MODULES = (
-    "elections",
-    "replication",
-    "applying",
-    "reading",
-    "durability",
-    "snapshots",
-    "membership",
-    "transactions",
-    "stalls",
-    "operations",
-)
-"""The modules that register mutants."""
 
 T = TypeVar("T", Core, DiskStorage, StateMachine, Recovery)
 
@@ -53,13 +41,6 @@ class Mutant:
     """Options of `capsize run` without which a run rarely reaches the bug; "": none needed."""
     needs_scenario: bool = False
     """Whether only a scenario of real runs arranges the state in which the bug shows."""
-
-    @property
-    def component(self) -> str:
-        """Where the bug is: core, state machine, or storage, which includes disaster recovery."""
-        if issubclass(self.override, Core):
-            return "core"
-        return "state machine" if issubclass(self.override, StateMachine) else "storage"
 
     @property
     def needs_real_nodes(self) -> bool:
@@ -133,7 +114,8 @@ def recovery_class(names: Sequence[str]) -> type[Recovery]:
     return _mutated(names, Recovery)
 
 
+@cache
 def _load() -> None:
     """Import the modules that register mutants; here, because they import this one."""
-    for module in MODULES:
-        importlib.import_module(f"{__package__}.{module}")
+    for module in pkgutil.iter_modules(__path__):
+        importlib.import_module(f"{__name__}.{module.name}")

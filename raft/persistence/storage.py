@@ -4,8 +4,8 @@
     log/*.seg          see `segments`
     snapshot-<index>-<term>.snap    CRC and JSON, which format 2 compresses; replaced like meta
 
-`Storage` is the interface; the simulator has its own implementation. Writes are executed in order. When `execute`
-returns, all of them are durable. If it raises, the state of the disk is unknown, and the node must stop.
+The simulator gives `DiskStorage` other `Files`. Writes are executed in order. When `execute` returns, all of them are
+durable. If it raises, the state of the disk is unknown, and the node must stop.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ import json
 import zlib
 from collections.abc import Sequence
 from pathlib import Path
-from typing import NamedTuple, Protocol
+from typing import NamedTuple
 
 from ..events import AppendLog, CompactLog, PersistMeta, Recovered, SaveSnapshot, Snapshot, TruncateLog, Write
 from ..log import Entry, Position, json_text
@@ -24,18 +24,6 @@ from .segments import SEGMENT_BYTES, Corrupt, SegmentedLog
 
 ZLIB_HEADER = b"\x78"
 """The first byte of a compressed snapshot. No JSON text begins with it."""
-
-
-class Storage(Protocol):
-    """The persistent state of one server."""
-
-    def recover(self) -> Recovered:
-        """Return the stored state, after making the number of this boot durable. Raises Corrupt."""
-        ...
-
-    def execute(self, writes: Sequence[Write]) -> None:
-        """Execute these writes in order; they are durable on return. Raises OSError."""
-        ...
 
 
 class Meta(NamedTuple):
@@ -77,6 +65,7 @@ class DiskStorage:
 
     # -- boot --------------------------------------------------------------------------------------------------
     def recover(self) -> Recovered:
+        """Return the stored state, after making the number of this boot durable. Raises Corrupt."""
         self.files.make_folder(self.directory)
         self.sync_names(self.directory.parent)
         for leftover in self.files.names(self.directory, ".tmp"):
@@ -85,7 +74,8 @@ class DiskStorage:
         snapshot = self._read_snapshot()
         entries, torn = self.log.load()
         if torn:
-            self.notes.append(f"removed an interrupted write of {torn} bytes after entry {self._last(entries)}")
+            last = entries[-1].index if entries else 0
+            self.notes.append(f"removed an interrupted write of {torn} bytes after entry {last}")
         entries = self._behind_snapshot(entries, snapshot)
         if meta is None:
             if (entries or snapshot) and self.fsync:
@@ -98,10 +88,6 @@ class DiskStorage:
         self._write_meta(term, meta.vote)
         reborn = self.boots_before > 0 and self.boot == self.boots_before + 1
         return Recovered(self.boot, term, meta.vote, tuple(entries), snapshot, reborn)
-
-    @staticmethod
-    def _last(entries: Sequence[Entry]) -> int:
-        return entries[-1].index if entries else 0
 
     def _behind_snapshot(self, entries: list[Entry], snapshot: Snapshot | None) -> list[Entry]:
         """Return the entries after the snapshot; none if the log does not match it (a crash during InstallSnapshot)."""

@@ -8,7 +8,7 @@ import threading
 from collections.abc import Callable, Sequence
 
 from ..events import Persisted, Write, WriteFailed
-from ..persistence.storage import Storage
+from ..persistence.storage import DiskStorage
 
 log = logging.getLogger(__name__)
 
@@ -16,7 +16,7 @@ log = logging.getLogger(__name__)
 class DiskThread:
     """Executes writes in order. All waiting writes share one fsync (group commit)."""
 
-    def __init__(self, storage: Storage, report: Callable[[Persisted | WriteFailed], None]) -> None:
+    def __init__(self, storage: DiskStorage, report: Callable[[Persisted | WriteFailed], None]) -> None:
         self._storage = storage
         self._report = report
         self._queue: queue.SimpleQueue[Sequence[Write] | None] = queue.SimpleQueue()

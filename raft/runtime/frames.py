@@ -33,23 +33,16 @@ def frame_text(text: str) -> bytes:
     return LENGTH.pack(len(data)) + data
 
 
-def frame_content(data: bytes | bytearray) -> str:
-    """Return a frame's bytes as text. Raises BadFrame."""
+def unpack_frame(data: bytes | bytearray) -> tuple[Frame, str]:
+    """Return the object in a frame, and its text. Raises BadFrame."""
     try:
-        return data.decode()
-    except UnicodeDecodeError as error:
-        raise BadFrame(f"not UTF-8: {error}") from error
-
-
-def unpack_frame(text: str) -> Frame:
-    """Return the object in a frame's text. Raises BadFrame."""
-    try:
+        text = data.decode()
         content = json.loads(text)
     except ValueError as error:
-        raise BadFrame(f"not JSON: {error}") from error
+        raise BadFrame(f"not JSON in UTF-8: {error}") from error
     if not isinstance(content, dict):
         raise BadFrame(f"expected an object, found {type(content).__name__}")
-    return content  # pyright: ignore[reportUnknownVariableType]
+    return content, text  # pyright: ignore[reportUnknownVariableType]
 
 
 class FrameProtocol(asyncio.BufferedProtocol):
@@ -69,7 +62,6 @@ class FrameProtocol(asyncio.BufferedProtocol):
         self._arrived = memoryview(bytearray(RECEIVE_BYTES))
         self._buffer = bytearray()
         self.transport: asyncio.Transport | None = None
-        self.peer_name: str | None = None
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         assert isinstance(transport, asyncio.Transport)
@@ -92,8 +84,7 @@ class FrameProtocol(asyncio.BufferedProtocol):
                 end = start + LENGTH.size + length
                 if len(buffer) < end:
                     break
-                text = frame_content(buffer[start + LENGTH.size : end])
-                self._on_frame(self, unpack_frame(text), text)
+                self._on_frame(self, *unpack_frame(buffer[start + LENGTH.size : end]))
                 start = end
         except BadFrame:
             self.abort()
@@ -122,18 +113,14 @@ class FrameProtocol(asyncio.BufferedProtocol):
             self.transport.abort()
 
 
-def harden(connection: socket.socket | None, *, unanswered_ms: int = 2000) -> None:
+def harden(connection: socket.socket | None) -> None:
     """Send without delay, and let the kernel close a connection whose other side no longer responds."""
     if connection is None:
         return
     connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-    for name, value in (
-        ("TCP_USER_TIMEOUT", unanswered_ms),
-        ("TCP_KEEPIDLE", 2),
-        ("TCP_KEEPINTVL", 1),
-        ("TCP_KEEPCNT", 3),
-    ):
+    options = {"TCP_USER_TIMEOUT": 2000, "TCP_KEEPIDLE": 2, "TCP_KEEPINTVL": 1, "TCP_KEEPCNT": 3}
+    for name, value in options.items():
         option = getattr(socket, name, None)
         if option is not None:
             connection.setsockopt(socket.IPPROTO_TCP, option, value)

@@ -34,13 +34,11 @@ class Link:
         self._connection: FrameProtocol | None = None
         self._lost = asyncio.Event()
         self._unconfirmed_since: float | None = None
-        self.dropped = 0
 
     def send(self, frame: bytes) -> bool:
         """Send a packed message; return False if it certainly does not leave: no connection, or its queue is full."""
         connection = self._connection
         if connection is None or connection.waiting_bytes > QUEUE_BYTES or not connection.send(frame):
-            self.dropped += 1
             return False
         if self._unconfirmed_since is None:
             self._unconfirmed_since = time.monotonic()

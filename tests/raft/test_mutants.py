@@ -20,6 +20,7 @@ from capsize.raft.log import COMMAND, Entry, Position
 from capsize.raft.mutants import UnknownMutant, catalogue, core_class, find, state_machine_class, storage_class
 from capsize.raft.persistence.files import Files
 from capsize.raft.persistence.storage import DiskStorage
+from capsize.raft.runtime.recovery import Recovery
 from capsize.raft.settings import Settings
 from capsize.raft.state_machine import StateMachine
 from capsize.workloads import WORKLOADS
@@ -49,7 +50,7 @@ def test_what_a_bug_bites_with_are_options_that_a_run_takes() -> None:
 def test_a_mutant_is_one_class_with_few_lines(mutant):
     assert mutant.deviation
     assert mutant.control or mutant.breaks
-    assert mutant.component in ("core", "state machine", "storage")
+    assert issubclass(mutant.override, (Core, StateMachine, DiskStorage, Recovery))
     assert len(inspect.getsource(mutant.override).splitlines()) <= 30
 
 

@@ -8,10 +8,11 @@ errors of the anomaly's own operations may also stand bare.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from string import ascii_uppercase
 from typing import NamedTuple
 
+from capsize.checker.cluster.self_reports import texts_in
 from capsize.checker.models.model import plain
 from capsize.history.operation import Operation, Value
 from capsize.history.verdict import Anomaly, facts_of
@@ -40,7 +41,7 @@ def parts_of(sentence: str, operations: Iterable[Operation] = ()) -> list[Part]:
     >>> [part[1:] for part in parts_of('#7 wrote "order #1" at 1.250 s.') if part.target]
     [('operation', '7'), ('time', '1.250')]
     """
-    texts = {text for op in operations for text in _texts_in((op.key, op.value, op.result, op.error))}
+    texts = {text for op in operations for text in texts_in((op.key, op.value, op.result, op.error))}
     bare = {form for text in texts if _REFERENCE.search(text) for form in (visible(text), short_key(text))}
     skipped = [rf"{re.escape(text)}(?!\d)" for text in sorted(bare, key=len, reverse=True)]
     parts: list[Part] = []
@@ -50,14 +51,6 @@ def parts_of(sentence: str, operations: Iterable[Operation] = ()) -> list[Part]:
             parts += [Part(sentence[position : match.start()]), Part(match.group(), kind, match[kind])]
             position = match.end()
     return [part for part in (*parts, Part(sentence[position:])) if part.text]
-
-
-def _texts_in(value: object) -> Iterator[str]:
-    if isinstance(value, str):
-        yield value
-    elif isinstance(value, tuple):
-        for item in value:
-            yield from _texts_in(item)
 
 
 def short_key(key: Value) -> str:

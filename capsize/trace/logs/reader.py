@@ -95,11 +95,6 @@ class NodeLog:
         self._encoding = encoding_of(self._bytes(0, 2))
         self._newline = "\n".encode(self._encoding)
 
-    def between(self, start_ns: int, end_ns: int, max_bytes: int = MAX_BYTES) -> list[LogLine]:
-        """Return the lines that may have been written in this time; the first `max_bytes`, if there are more."""
-        first = 0 if self.size <= max_bytes else self.offset_at(start_ns - SECOND_NS)
-        return [line for line in self.read(first, first + max_bytes) if _may_be_between(line, start_ns, end_ns)]
-
     def around(self, time_ns: int, max_bytes: int = MAX_BYTES) -> list[LogLine]:
         """Return the whole log, or the `max_bytes` around this time."""
         if self.size <= max_bytes:
@@ -260,13 +255,6 @@ def wall_offset_ns(run: Mapping[str, Any]) -> int | None:
 def merged(logs: Iterable[Iterable[LogLine]]) -> list[LogLine]:
     """Return the lines of several logs in the order of time. Each log keeps its own order."""
     return list(heapq.merge(*logs, key=lambda line: -DAY_NS if line.time_ns is None else line.time_ns))
-
-
-def _may_be_between(line: LogLine, start_ns: int, end_ns: int) -> bool:
-    if line.time_ns is None:
-        return False
-    slack_ns = SECOND_NS if line.source in ("second", "previous") else 0
-    return start_ns - slack_ns <= line.time_ns <= end_ns
 
 
 def _decoded(line: bytes, encoding: str) -> str:

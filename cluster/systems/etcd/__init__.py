@@ -455,11 +455,8 @@ class Etcd(System):
         Members offer this hash to each other on the peer port; the gateway for clients does not have it.
         """
         body = json.dumps({"revision": at or 0}).encode()
-        http = HttpClient(node.reach("peer"), timeout_s=5.0)
-        try:
+        with contextlib.closing(HttpClient(node.reach("peer"), timeout_s=5.0)) as http:
             answer = http.exchange("GET", "/members/hashkv", body)
-        finally:
-            http.close()
         digest = f"{answer['hash']} compacted {answer.get('compact_revision', 0)}"
         return at or int(answer["header"]["revision"]), digest
 

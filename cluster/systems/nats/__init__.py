@@ -15,7 +15,7 @@ import json
 import re
 import threading
 import time
-from collections.abc import Collection, Generator, Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -366,16 +366,12 @@ class Nats(System):
         streams = sorted(self._groups, key=lambda name: (name == STREAM, name))
         return streams[:1] if self._copies < len(self.nodes) else streams
 
-    @contextlib.contextmanager
-    def _client_of(self, stream: str, node: Node) -> Generator[JetStreamClient]:
-        """Yield a client of this stream, connected to `node`."""
+    def _client_of(self, stream: str, node: Node) -> contextlib.closing[JetStreamClient]:
+        """Return a client of this stream, connected to `node`, for a `with` block."""
         client = copy.copy(self._creators[stream])
         client.node, client.connection, client.opened, client.timeout_s = node, None, None, REQUEST_S
         client.open()
-        try:
-            yield client
-        finally:
-            client.close()
+        return contextlib.closing(client)
 
     def _group(self, node: Node) -> dict[str, Any]:
         """Return the state of the stream's Raft group, else that of the cluster's own group.

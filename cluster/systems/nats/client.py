@@ -154,11 +154,8 @@ class NatsConnection:
     def _exchange(
         self, subject: str, payload: bytes, headers: Mapping[str, str] | None, answer_to: str, subscription: bytes
     ) -> Message:
+        """Publish a request, and return its answer. Others are late answers to earlier requests."""
         self.publish(subject, payload, headers, answer_to)
-        return self._answer(subject, answer_to, subscription)
-
-    def _answer(self, subject: str, answer_to: str, subscription: bytes) -> Message:
-        """Return the next answer to this request. Others are late answers to earlier requests."""
         return next(
             _handled(subject, message)
             for inbox, its_subscription, message in self._messages()
@@ -243,11 +240,8 @@ class JetStreamClient(Client):
         self.connection: NatsConnection | None = None
 
     def open(self) -> None:
-        try:
+        with _pause_if_unhandled():
             self.connection = NatsConnection(self.node.reach("client"), timeout_s=self.timeout_s)
-        except DefiniteError:
-            time.sleep(UNREADY_S)
-            raise
         if self.opened is not None:
             self.opened(self)
 
@@ -264,17 +258,14 @@ class JetStreamClient(Client):
         if self.repeats is None:
             answer = self._create(config)
         else:
-            answer = self._create_with_long_window(config)
+            try:
+                answer = self._create({**config, "duplicate_window": WINDOW_S * 10**9})
+            except JetStreamError as error:
+                if error.code != INVALID_CONFIG:
+                    raise
+                answer = self._create(config)  # the user's own server limits the window
             self.repeats.window_s = answer["config"].get("duplicate_window", 0) / 1e9
         return str(answer.get("cluster", {}).get("raft_group", ""))
-
-    def _create_with_long_window(self, config: Mapping[str, Any]) -> Any:
-        try:
-            return self._create({**config, "duplicate_window": WINDOW_S * 10**9})
-        except JetStreamError as error:
-            if error.code != INVALID_CONFIG:
-                raise
-        return self._create(config)  # the user's own server limits the window
 
     def _create(self, config: Mapping[str, Any]) -> Any:
         return self.ask(f"$JS.API.STREAM.CREATE.{self.stream}", json.dumps(config).encode())

@@ -4,7 +4,8 @@ import pytest
 from nemesis_lines import S
 from timed_histories import Story
 
-from capsize.checker.timers.disturbances import classify_requests, merge_spans, overlaps, recorded_disturbances
+from capsize.checker.liveness.limits import merge_spans
+from capsize.checker.timers.disturbances import classify_requests, overlaps, recorded_disturbances
 from capsize.history.cluster.clock_changes import NEVER_NS
 
 REDIRECT = {"outcome": "fail", "meta": {"not_leader": True}}

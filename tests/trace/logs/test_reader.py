@@ -50,8 +50,7 @@ def test_usual_timestamps_become_times_of_the_run_across_midnight(tmp_path, line
 def test_a_line_without_a_timestamp_has_the_time_of_the_one_before(tmp_path):
     log = log_of(tmp_path, "banner\n23:59:55 [INFO] up\n\nthread 'main' (7) panicked at a.rs:1\nat aa:bb:00:11:22:33\n")
     assert timed(log) == [(None, "none"), (5, "second"), (5, "previous"), (5, "previous")]
-    assert [line.level for line in log.between(5_900_000_000, 7 * S)] == [Level.INFO, Level.CRASH, Level.INFO]
-    assert log.between(7 * S, 9 * S) == []
+    assert [line.level for line in log.around(5 * S)[1:]] == [Level.INFO, Level.CRASH, Level.INFO]
 
 
 def test_arrival_dates_lines_unless_their_own_timestamp_is_better(tmp_path):
@@ -95,7 +94,6 @@ def test_only_a_part_of_a_large_log_is_read(tmp_path):
     lines = log.around(17 * S, 40_000)
     assert len(lines) < 400
     assert lines[0].time_ns < 17 * S < lines[-1].time_ns
-    assert len(log.between(17 * S, 17 * S + S // 10)) == 101
 
 
 def test_an_endless_line_is_cut(tmp_path):
