@@ -63,7 +63,7 @@ class Node(reference._Node):
             arguments = (*arguments[:3], numbers(others)[0])
         if kind == "request" and (steps := self.intercept(*arguments)) is not None:
             return {"do": steps, "wake": now}
-        answer, core = dict(super().answer(now, kind, arguments)), self._core
+        answer, core = dict(super().answer(now, kind, arguments)), self.core
         del answer["facts"]
         if "do" not in answer:
             return answer
