@@ -8,7 +8,7 @@ import os
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Any
+from typing import Annotated, Any
 
 from capsize.errors import CapsizeError, UsageError
 from capsize.finding.outcome import are_related
@@ -17,12 +17,17 @@ from capsize.finding.rate import MAX_TRIES, Tally
 from capsize.finding.reproducer import RealReproducer, Reproducer, SimulatedReproducer
 from capsize.history import store
 from capsize.history.json_object import JsonObject
+from capsize.history.records import read_fields, write_fields
 from capsize.history.versions import VERSIONS, check_version
 from capsize.suite.candidate import is_scenario
 
 FILE = "finding.json"
 MARK = "finding"
 """The value of the key `capsize`. It tells findings from the other JSON files of a folder."""
+OWN_FORMS = ("reproducer", "directory", "tally", "without", "in_last_look", "unasked")
+"""The fields that are not simply a key of the file."""
+ALWAYS_STATED = ("after_s", "after_faults", "after_answers", "run_s", "causes", "operations", "steps_before")
+"""The other keys are left out if they are empty."""
 MIN_FRESH_SEEDS = 24
 """Simulated runs are cheap, so even a frequent bug gets this many. A change of timing may have made it rarer."""
 UNMEASURED_FRESH_SEEDS = 59
@@ -69,7 +74,7 @@ class Finding:
     """The crash point that usually led to the anomaly, and the usual number of crashes there until then."""
     file_operations: tuple[str, ...] = ()
     """The file operations of the program with the bug, if it had crash points. They show which points a fix adds."""
-    shown_in: str | None = None
+    shown_in: Annotated[str | None, "scenario"] = None
     """The scenario of its schedule that usually showed the anomaly. A run that does not reach it does not count."""
     scenario_points: tuple[str, ...] = ()
     """The crash points at which scenarios crashed a node in every failure.
@@ -158,37 +163,16 @@ class Finding:
     def to_json(self, folder: Path) -> dict[str, Any]:
         """Return the content of its file in `folder`."""
         directory, reproducer = self.reproducer.anchored(self.directory)
+        plain = write_fields(self, without=OWN_FORMS)
         data = {
             "capsize": MARK,
             "version": VERSIONS[FILE],
             "anomaly": self.anomaly,
-            "symptoms": self.symptoms or None,
             "came_back": self.tally.came_back,
             "tries": self.tally.tries,
-            "after_s": self.after_s,
-            "after_faults": self.after_faults,
-            "after_answers": self.after_answers,
             "without": {name: [tally.came_back, tally.tries] for name, tally in self.without.items()},
-            "causes": self.causes,
-            "operations": self.operations,
-            "must_survive": self.must_survive,
-            "landed": dict(self.landed) or None,
-            "script": self.script,
-            "scenario": self.shown_in,
-            "steps_before": self.steps_before,
-            "scenario_points": self.scenario_points or None,
-            "scenario_faults": self.scenario_faults or None,
-            "missed_points": self.missed_points or None,
+            **{key: value for key, value in plain.items() if value or key in ALWAYS_STATED},
             "every_node": {"unasked": self.unasked} if self.in_last_look else None,
-            "point": self.point,
-            "after_crashes": self.after_crashes or None,
-            "file_operations": self.file_operations or None,
-            "run_s": self.run_s,
-            "origin": self.origin,
-            "fingerprint": self.fingerprint,
-            "capsize_digest": self.capsize_digest,
-            "release": self.release,
-            "rate_is_outdated": self.rate_is_outdated or None,
             "directory": os.path.relpath(directory, folder.resolve()),
             **reproducer.to_json(),
         }
@@ -210,38 +194,14 @@ class Finding:
         """Return the finding in the file at `path`. Raises UsageError if the file is damaged."""
         check_version(data, str(path), name=FILE)
         try:
-            tally = _tally(data["came_back"], data["tries"])
             return cls(
-                str(data["anomaly"]),
-                SimulatedReproducer.from_json(data) if "trial" in data else RealReproducer.from_json(data),
-                (path.resolve().parent / data.text("directory")).resolve(),
-                data.text("fingerprint") or None,
-                tally,
-                data.number("after_s"),
-                data.whole("after_faults") or 0,
-                data.whole("after_answers") or 0,
-                {name: _tally(*counts) for name, counts in data.child("without").items()},
-                tuple(data.texts("causes")),
-                tuple(data.texts("operations")),
-                data.number("run_s"),
-                data.text("origin") or None,
-                data.text("capsize_digest") or None,
-                data.text("must_survive") or None,
-                {name: int(times) for name, times in data.child("landed").items()},
-                data.text("script") or None,
-                data.text("point") or None,
-                data.whole("after_crashes") or 0,
-                tuple(data.texts("file_operations")),
-                data.text("scenario") or None,
-                tuple(data.texts("scenario_points")),
-                tuple(data.texts("scenario_faults")),
-                tuple(data.texts("missed_points")),
-                "every_node" in data,
-                tuple(data.child("every_node").texts("unasked")),
-                symptoms=tuple(data.texts("symptoms")),
-                steps_before=tuple(data.texts("steps_before")) if data.get("steps_before") is not None else None,
-                release=data.text("release") or None,
-                rate_is_outdated=data.get("rate_is_outdated") is True,
+                tally=_tally(data["came_back"], data["tries"]),
+                reproducer=(SimulatedReproducer if "trial" in data else RealReproducer).from_json(data),
+                directory=(path.resolve().parent / data.text("directory")).resolve(),
+                without={name: _tally(*counts) for name, counts in data.child("without").items()},
+                in_last_look="every_node" in data,
+                unasked=tuple(data.child("every_node").texts("unasked")),
+                **read_fields(cls, data, without=OWN_FORMS) | {"anomaly": str(data["anomaly"])},
             )
         except KeyError as error:
             raise UsageError(f"{path}: the finding lacks the key {error}") from error
@@ -256,6 +216,6 @@ def _tally(came_back: Any, tries: Any) -> Tally:
 
 
 def _value_text(value: Any) -> str:
-    if isinstance(value, list) and value:
+    if isinstance(value, list) and value and isinstance(value[0], dict):
         return "[\n" + ",\n".join(f"  {json.dumps(item, ensure_ascii=False)}" for item in value) + "\n ]"
     return json.dumps(value, ensure_ascii=False)

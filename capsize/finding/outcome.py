@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import json
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import asdict, dataclass, replace
+from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from capsize.analysis.ignoring import finding_name
 from capsize.checker.assumptions.fit import FIGURE, Attempt
@@ -30,6 +30,7 @@ from capsize.history.cluster.stored_timeline import read_timeline
 from capsize.history.cluster.timeline import SCENARIO, RecordedFault, Timeline
 from capsize.history.health_figures import HealthFigures
 from capsize.history.json_object import JsonObject
+from capsize.history.records import Record
 from capsize.history.verdict import Anomaly, Axis, Verdict, facts_of
 from capsize.report.stored_run import StoredRun
 from capsize.suite.trial import TrialResult
@@ -105,7 +106,7 @@ class SuspectPoint(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Outcome:
+class Outcome(Record):
     """The result of one run, as far as it concerns one anomaly."""
 
     related: tuple[str, ...] = ()
@@ -186,23 +187,6 @@ class Outcome:
         if self.is_suspect:
             return f"may show the bug: {self.doubt}"
         return "clean" if self.doubt is None else f"does not count: {self.doubt}"
-
-    def to_json(self) -> dict[str, Any]:
-        """Return the outcome as one JSON object."""
-        return asdict(self)
-
-    @classmethod
-    def from_json(cls, data: Mapping[str, Any]) -> Outcome:
-        """Return the outcome that `to_json` wrote."""
-        values: dict[str, Any] = {
-            key: tuple(value) if isinstance(value, list) else value for key, value in data.items()
-        }
-        values["points"] = tuple(SuspectPoint(*point) for point in data.get("points", ()))
-        values["unreached"] = tuple(
-            UnreachedPlay(kind, step, reason, tuple(begun), tuple(missed), is_complete, tuple(faults))
-            for kind, step, reason, begun, missed, is_complete, faults in data.get("unreached", ())
-        )
-        return replace(cls(**values), strikes=tuple(Strike(*strike) for strike in data["strikes"]))
 
 
 def observe(

@@ -6,7 +6,7 @@ and so shows which faults and settings it takes.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 
 from capsize.analysis.simulation.health import NEVER
 from capsize.suite.trial import TrialResult
@@ -15,25 +15,21 @@ MIN_RUNS = 5
 """A finding needs this many runs in which the request failed even after all faults were healed."""
 
 
-@dataclass(slots=True)
-class NeverSucceeded:
-    """Counts the runs in which a kind of request never succeeded."""
-
-    runs: dict[str, int | None] = field(default_factory=dict[str, int | None])
-    """The number of such runs for each kind; None once it has succeeded in any run."""
+class NeverSucceeded(dict[str, int | None]):
+    """For each kind of request, the number of runs in which it never succeeded; None once it has in any run."""
 
     def add(self, result: TrialResult) -> None:
         """Count a run."""
-        self.runs.update(dict.fromkeys(result.succeeded))
+        self.update(dict.fromkeys(result.succeeded))
         for kind in result.never_succeeded:
-            runs = self.runs.get(kind, 0)
+            runs = self.get(kind, 0)
             if runs is not None:
-                self.runs[kind] = runs + 1
+                self[kind] = runs + 1
 
     @property
     def kinds(self) -> dict[str, int]:
         """The kinds that succeeded in no run, with the number of runs that sent them."""
-        return {kind: runs for kind, runs in self.runs.items() if runs is not None and runs >= MIN_RUNS}
+        return {kind: runs for kind, runs in self.items() if runs is not None and runs >= MIN_RUNS}
 
     def as_invalid(self, result: TrialResult) -> TrialResult | None:
         """Return the run as an invalid one if it sent one of `kinds`, else None. Its trial then requires a success."""

@@ -16,6 +16,7 @@ from capsize.history.cluster.stored_timeline import read_timeline
 from capsize.history.cluster.timeline import SCENARIO
 from capsize.history.health_figures import HealthFigures
 from capsize.history.json_object import JsonObject
+from capsize.history.records import Record
 from capsize.hunt.generated_plays import GeneratedPlays
 from capsize.nemesis.families import family_of
 from capsize.nemesis.parts import is_generated_name
@@ -34,7 +35,7 @@ FAULT_REMEDY = "`capsize doctor` checks the adapter's hooks; default_faults.with
 
 
 @dataclass(slots=True)
-class Tried:
+class Tried(Record):
     """Counts over all runs on real nodes."""
 
     landed: Counter[str] = field(default_factory=Counter[str])
@@ -134,41 +135,6 @@ class Tried:
         if left_out := [*self.left_out_workloads, *self.left_out_faults]:
             rows.append(("note", f"did not work with this system: {', '.join(left_out)}; hunt.json has the reasons"))
         return rows
-
-    def to_json(self) -> dict[str, Any]:
-        """Return `tried` of hunt.json."""
-        return {
-            "landed": dict(self.landed),
-            "missed": dict(self.missed),
-            "runs": dict(self.runs),
-            "futile_runs": dict(self.futile_runs),
-            "unknown_runs": self.unknown_runs,
-            "operations": self.operations,
-            "left_out_faults": dict(self.left_out_faults),
-            "left_out_workloads": dict(self.left_out_workloads),
-            "healed": sorted(self.healed),
-            "unhealed_runs": dict(self.unhealed_runs),
-            "crash_points": self.crash_points.to_json(),
-            "generated": self.generated.to_json(),
-        }
-
-    @classmethod
-    def from_json(cls, data: Mapping[str, Any]) -> Tried:
-        """Return the counts that `to_json` wrote."""
-        return cls(
-            Counter(data["landed"]),
-            Counter(data["missed"]),
-            Counter(data["runs"]),
-            Counter(data["futile_runs"]),
-            data["unknown_runs"],
-            data["operations"],
-            dict(data["left_out_faults"]),
-            dict(data["left_out_workloads"]),
-            set(data["healed"]),
-            Counter(data["unhealed_runs"]),
-            crash_points=KnownPoints.from_json(data.get("crash_points")),
-            generated=GeneratedPlays.from_json(data.get("generated")),
-        )
 
 
 def _list_counts(counts: Counter[str]) -> str:

@@ -14,12 +14,13 @@ import json
 import shutil
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass, replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
 from capsize.config import RunConfig
 from capsize.errors import CapsizeError, StoreError
+from capsize.history.records import Record
 from capsize.history.store import store_errors
 from capsize.hunt.finding import TIMING_ANOMALIES
 from capsize.run.interrupts import EndedEarly, interruptible
@@ -78,7 +79,7 @@ PROFILES = (
 
 
 @dataclass(frozen=True, slots=True)
-class Attempt:
+class Attempt(Record):
     """One run of one mutant. `checks` has the names of anomalies and numbers of invariants that caught it."""
 
     name: str
@@ -93,16 +94,6 @@ class Attempt:
     folder: str = ""
     error: str = ""
     """Why the run could not start; such an attempt does not count."""
-
-    def to_json(self) -> dict[str, Any]:
-        """Return the attempt as one line of a record."""
-        return asdict(self) | {"checks": list(self.checks)}
-
-    @classmethod
-    def from_json(cls, data: Mapping[str, Any]) -> Attempt:
-        """Return the attempt that `to_json` wrote."""
-        given: dict[str, Any] = {**data, "checks": tuple(data["checks"])}
-        return cls(**given)
 
 
 @dataclass(frozen=True, slots=True)
@@ -211,6 +202,6 @@ def read_record(path: Path | None) -> list[Attempt]:
     for number, line in enumerate(lines, 1):
         try:
             attempts.append(Attempt.from_json(json.loads(line)))
-        except (ValueError, KeyError, TypeError) as error:
+        except (AttributeError, TypeError, ValueError) as error:
             raise StoreError(f"{path}:{number}: not an attempt at a mutant: {error}") from error
     return attempts

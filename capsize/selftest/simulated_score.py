@@ -10,9 +10,10 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Any
+from typing import Annotated, Any
 
 from capsize.checker.liveness.stall import STALLS
+from capsize.history.records import Record
 from capsize.raft import mutants
 from capsize.simulator.drivers.reference import WORD
 from capsize.simulator.scripts.parser import named_script
@@ -26,7 +27,7 @@ MAX_SCRIPTS = 2
 
 
 @dataclass(frozen=True, slots=True)
-class SimulatedScore:
+class SimulatedScore(Record):
     """The checks that caught one mutant: `random` counts runs by check, `directed` has checks by script."""
 
     name: str
@@ -34,7 +35,7 @@ class SimulatedScore:
     control: bool
     runs: int
     caught: int
-    random: dict[str, int] = field(default_factory=dict[str, int])
+    random: Annotated[dict[str, int], "checks"] = field(default_factory=dict[str, int])
     first_seed: int | None = None
     first_s: float | None = None
     """Computing time of all random runs up to the first that caught it."""
@@ -61,20 +62,7 @@ class SimulatedScore:
 
     def to_json(self) -> dict[str, Any]:
         """Return the score as JSON."""
-        return {
-            "name": self.name,
-            "deviation": self.deviation,
-            "control": self.control,
-            "found": self.found,
-            "by_judges": self.found,
-            "runs": self.runs,
-            "caught": self.caught,
-            "checks": self.random,
-            "first_seed": self.first_seed,
-            "first_s": self.first_s,
-            "directed": {name: list(alarms) for name, alarms in self.directed.items()},
-            "seconds": round(self.seconds, 2),
-        }
+        return Record.to_json(self) | {"found": self.found, "by_judges": self.found}
 
 
 def score_mutant(name: str, seeds: Iterable[int], scripts: Sequence[str]) -> SimulatedScore:
@@ -101,7 +89,7 @@ def score_mutant(name: str, seeds: Iterable[int], scripts: Sequence[str]) -> Sim
         caught[0].trial.seed if caught else None,
         round(sum(result.seconds for result in until_first), 2) if caught else None,
         directed,
-        time.perf_counter() - began,
+        round(time.perf_counter() - began, 2),
     )
 
 

@@ -6,17 +6,20 @@ It is a file of its own, so that the history and the traces are those of a real 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import asdict, dataclass, field, fields
+from dataclasses import asdict, dataclass, field
 from enum import StrEnum
 from typing import Any
 
 from capsize.checker.liveness.stall import Stall
 from capsize.diagnosis.crash_output import ProcessEnd
-from capsize.diagnosis.disagreement import Leadership, Loss, Reports
+from capsize.diagnosis.disagreement import Reports
 from capsize.diagnosis.elections import Candidacy
+from capsize.history.records import read_fields
 
 VOTE = "vote"
 """The trace event for a vote that a core has sent or received."""
+EVIDENCE = ("crashes", "broken_rule", "stalls", "elections", "reports")
+"""A stored file without one of these keys is damaged."""
 
 
 class Check(StrEnum):
@@ -186,42 +189,11 @@ class SimulationFacts:
 
     @classmethod
     def from_json(cls, stored: Mapping[str, Any]) -> SimulationFacts:
-        """Return the facts from the output of `to_json`. Raises LookupError, TypeError or ValueError."""
-        rule, reports = stored["broken_rule"], stored["reports"]
-        parts: dict[str, Any] = {
-            "crashes": [_crash(crash) for crash in stored["crashes"]],
-            "broken_rule": None if rule is None else BrokenRule(**_known(BrokenRule, rule)),
-            "missed": Missed(**_known(Missed, stored["missed"])) if stored.get("missed") else None,
-            "stalls": [_stall(stall) for stall in stored["stalls"]],
-            "elections": [(term, _candidacy(candidacy)) for term, candidacy in stored["elections"]],
-            "reports": Reports(
-                [tuple(applied) for applied in reports["applied"]],
-                [Leadership(*leadership) for leadership in reports["led"]],
-                [Loss(*loss) for loss in reports["lost"]],
-            ),
-        }
-        return cls(**_known(cls, stored) | parts)
+        """Return the facts from the output of `to_json`. Raises KeyError, and as `read_fields`."""
+        if lacking := [name for name in EVIDENCE if name not in stored]:
+            raise KeyError(lacking[0])
+        return cls(**read_fields(cls, stored))
 
 
 def _with_sorted_sets(items: list[tuple[str, Any]]) -> dict[str, Any]:
     return {name: sorted(value) if isinstance(value, set) else value for name, value in items}
-
-
-def _known(kind: type[Any], stored: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the keys that are fields of a dataclass: a later release may add others."""
-    return {each.name: stored[each.name] for each in fields(kind) if each.name in stored}
-
-
-def _crash(stored: Mapping[str, Any]) -> Crash:
-    end = None if stored["end"] is None else ProcessEnd(**_known(ProcessEnd, stored["end"]))
-    return Crash(stored["node"], stored["at_us"], stored["output"], end)
-
-
-def _stall(stored: Mapping[str, Any]) -> Stall:
-    known = _known(Stall, stored)
-    tuples: dict[str, Any] = {name: tuple(value) for name, value in known.items() if isinstance(value, list)}
-    return Stall(**known | tuples)
-
-
-def _candidacy(stored: Mapping[str, Any]) -> Candidacy:
-    return Candidacy(stored["name"], stored["incarnation"], set(stored["heard"]), dict(stored["voters"]))
