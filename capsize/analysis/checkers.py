@@ -57,14 +57,15 @@ WORKLOAD = "workload"
 class Row:
     """A check of real runs, of simulated runs, or of both."""
 
-    real: Callable[[Evidence], list[Verdict]] | None = None
+    real: Callable[[Evidence], list[Verdict] | Verdict | None] | None = None
     simulated: Callable[[SimulatedEvidence], list[Verdict]] | None = None
 
     def check(self, evidence: Evidence) -> list[Verdict]:
         """Return the verdicts on a run; none if the check is not for its kind."""
         if isinstance(evidence, SimulatedEvidence):
             return [] if self.simulated is None else self.simulated(evidence)
-        return [] if self.real is None else self.real(evidence)
+        result = self.real and self.real(evidence)
+        return [result] if isinstance(result, Verdict) else result or []
 
 
 def _check_health(evidence: Evidence) -> list[Verdict]:
@@ -92,24 +93,9 @@ def _check_processes(evidence: Evidence) -> list[Verdict]:
     return [reported, crashes] if reported.anomalies or reported.figures else [crashes]
 
 
-def _check_observations(evidence: Evidence) -> list[Verdict]:
-    verdict = check_observations(evidence.history)
-    return [] if verdict is None else [verdict]
-
-
-def _check_progress(evidence: Evidence) -> list[Verdict]:
-    return [check_progress(evidence.history, evidence.nodes, evidence.reads, evidence.system.start_timeout_s)]
-
-
-def _check_members(evidence: Evidence) -> list[Verdict]:
-    verdict = check_members(evidence.history)
-    return [] if verdict is None else [verdict]
-
-
-def _check_survival(evidence: Evidence) -> list[Verdict]:
+def _check_survival(evidence: Evidence) -> Verdict | None:
     rules = None if evidence.workload is None else evidence.workload.query_rules
-    verdict = check_survival(evidence.history, rules, evidence.model if isinstance(evidence.model, SpecModel) else None)
-    return [] if verdict is None else [verdict]
+    return check_survival(evidence.history, rules, evidence.model if isinstance(evidence.model, SpecModel) else None)
 
 
 def _check_workload(evidence: Evidence) -> list[Verdict]:
@@ -170,10 +156,6 @@ def _check_synced_files(evidence: Evidence) -> list[Verdict]:
     return [check_synced_files(evidence.history, unsynced, promised)]
 
 
-def _check_revisions(evidence: Evidence) -> list[Verdict]:
-    return [check_revisions(evidence.history)] if evidence.system.revisions else []
-
-
 def _check_alarms(evidence: Evidence) -> list[Verdict]:
     alarms = evidence.system.alarms
     if not alarms:
@@ -183,17 +165,16 @@ def _check_alarms(evidence: Evidence) -> list[Verdict]:
     return [check_alarms(logs, alarms, evidence.history, logged_at_ns=evidence.logged_at_ns, syncs=syncs)]
 
 
-def _list_untested(evidence: Evidence) -> list[Verdict]:
+def _list_untested(evidence: Evidence) -> Verdict:
     """Return a verdict with figures only: what the run could have tested, but did not."""
     history, timeline, reads = evidence.history, evidence.timeline, evidence.reads
-    verdict = coverage_gaps.find_untested(
+    return coverage_gaps.find_untested(
         evidence.run,
         {fault.name.partition("@")[0] for fault in timeline.faults.values() if fault.landed},  # without its role
         replaced=not reads & history.asked or was_asked(history, reads),
         majority_lost_power=coverage_gaps.power_loss_hit_majority(timeline.landed(), len(evidence.nodes)),
         unverified=coverage_gaps.has_unverified_snapshots(timeline.faults.values()),
     )
-    return [verdict]
 
 
 CHECKERS: Mapping[str, Row] = {
@@ -202,14 +183,14 @@ CHECKERS: Mapping[str, Row] = {
     "trouble": Row(lambda evidence: list_troubles(evidence.timeline)),
     "crashes": Row(_check_processes),
     "polled-state": Row(lambda evidence: [PolledState().check(evidence.history, evidence.budget)]),
-    "observations": Row(_check_observations),
+    "observations": Row(lambda evidence: check_observations(evidence.history)),
     "replicas": Row(lambda evidence: [ReplicaDigests().check(evidence.history, evidence.budget)]),
     "survival": Row(_check_survival),
     "readmission": Row(lambda evidence: [check_readmission(evidence.history)]),
     "refusals": Row(lambda evidence: check_refusals(evidence.timeline)),
     "expectations": Row(lambda evidence: check_expectations(evidence.timeline)),
-    "members": Row(_check_members),
-    "progress": Row(_check_progress),
+    "members": Row(lambda evidence: check_members(evidence.history)),
+    "progress": Row(lambda run: check_progress(run.history, run.nodes, run.reads, run.system.start_timeout_s)),
     WORKLOAD: Row(_check_workload, simulated=_check_simulated_operations),
     "raft-invariants": Row(raft_checks.check_invariants, simulated=simulated_invariants.check_invariants),
     "dumped-logs": Row(raft_checks.check_dumped_logs),
@@ -218,7 +199,7 @@ CHECKERS: Mapping[str, Row] = {
     "adapter": Row(_list_skipped_by_adapter),
     "synced-files": Row(_check_synced_files),
     "repeated-answers": Row(lambda evidence: check_repeated_answers(evidence.history)),
-    "revisions": Row(_check_revisions),
+    "revisions": Row(lambda evidence: check_revisions(evidence.history) if evidence.system.revisions else None),
     "alarms": Row(_check_alarms),
     "upgrade": Row(lambda evidence: describe_upgrade(evidence.run, evidence.timeline, evidence.nodes)),
     scenario_results.FIGURE: Row(lambda evidence: scenario_checklist.list_scenarios(evidence.timeline, evidence.run)),

@@ -27,7 +27,6 @@ if TYPE_CHECKING:
     from capsize.finding.confirmation import Replay
     from capsize.finding.file import Finding
 
-COULD_NOT_RUN = 255
 TITLE = "capsize replay"
 
 
@@ -162,7 +161,7 @@ def _replay_each(
     cases += [Case("findings", str(path), error=f"could not run: {error}") for path, error in errors.items()]
     command = shlex.join(["capsize", *sys.argv[1:]]) if listener.is_command else ""
     ci_output.deliver(cases, listener, title=TITLE, repeat=command, junit=junit)
-    codes = [done.exit_code for done in replays.values()] + [COULD_NOT_RUN for _ in errors]
+    codes = [done.exit_code for done in replays.values()] + [CapsizeError.exit_code for _ in errors]
     findings = tuple(_answer(path, done, store) for path, done in replays.items())
     return Replayed(exit_code=most_severe_code(codes, len(paths)), findings=findings, errors=errors)
 

@@ -13,8 +13,6 @@ from capsize.errors import CapsizeError, UsageError
 if TYPE_CHECKING:
     import click
 
-COULD_NOT_RUN = 255
-
 
 def invoke(arguments: list[str]) -> int:
     """Run one command line; return its exit code. Errors are printed to stderr, one line each.
@@ -38,7 +36,7 @@ def invoke(arguments: list[str]) -> int:
         import traceback
 
         traceback.print_exc()  # a bug of capsize
-        return COULD_NOT_RUN
+        return CapsizeError.exit_code
 
 
 def _run(arguments: list[str]) -> int:

@@ -9,7 +9,6 @@ from typing import Any
 import numpy as np
 
 from capsize.diagnosis.kinds import line
-from capsize.diagnosis.recorded import landed_faults
 from capsize.history.cluster.timeline import Timeline, names
 from capsize.history.columns import OK, History
 from capsize.history.operation import Operation
@@ -56,15 +55,15 @@ def _requests_since(last: int | None, unanswered: Sequence[Operation]) -> str:
 
 
 def _last_fault(history: History) -> str:
-    landed = landed_faults(history)
+    landed = Timeline.of(history).landed()
     if not landed:
         return "No fault had landed."
-    last = max(landed, key=lambda fault: fault.healed_ns if fault.healed_ns is not None else history.last_ns)
+    last = max(landed, key=lambda fault: fault.end_ns if fault.end_ns is not None else history.last_ns)
     on = ", ".join(last.targets) or "the cluster"
     recover_ns = Timeline.of(history).began_ns("recover")
     is_final = recover_ns is not None and last.start_ns > recover_ns
     healed = "until the end of the run" if is_final else "never confirmed as healed"
-    healed = healed if last.healed_ns is None else f"healed at {seconds(last.healed_ns)}"
+    healed = healed if last.end_ns is None else f"healed at {seconds(last.end_ns)}"
     which = "all earlier" if is_final else "all"
     all_healed = "" if recover_ns is None else f"; {which} faults were healed by {seconds(recover_ns)}"
     return f"The last fault was {last.name} of {on}, from {seconds(last.start_ns)}, {healed}{all_healed}."

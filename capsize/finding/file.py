@@ -24,7 +24,7 @@ from capsize.suite.candidate import is_scenario
 FILE = "finding.json"
 MARK = "finding"
 """The value of the key `capsize`. It tells findings from the other JSON files of a folder."""
-OWN_FORMS = ("reproducer", "directory", "tally", "without", "in_last_look", "unasked")
+OWN_FORMS = ("anomaly", "reproducer", "directory", "tally", "without", "in_last_look", "unasked")
 """The fields that are not simply a key of the file."""
 ALWAYS_STATED = ("after_s", "after_faults", "after_answers", "run_s", "causes", "operations", "steps_before")
 """The other keys are left out if they are empty."""
@@ -195,13 +195,14 @@ class Finding:
         check_version(data, str(path), name=FILE)
         try:
             return cls(
+                anomaly=str(data["anomaly"]),
                 tally=_tally(data["came_back"], data["tries"]),
                 reproducer=(SimulatedReproducer if "trial" in data else RealReproducer).from_json(data),
                 directory=(path.resolve().parent / data.text("directory")).resolve(),
                 without={name: _tally(*counts) for name, counts in data.child("without").items()},
                 in_last_look="every_node" in data,
                 unasked=tuple(data.child("every_node").texts("unasked")),
-                **read_fields(cls, data, without=OWN_FORMS) | {"anomaly": str(data["anomaly"])},
+                **read_fields(cls, data, without=OWN_FORMS),
             )
         except KeyError as error:
             raise UsageError(f"{path}: the finding lacks the key {error}") from error

@@ -28,9 +28,9 @@ class Record:
         return cls(**read_fields(cls, stored))
 
 
-def write_fields(record: object, *, without: Sequence[str] = ()) -> dict[str, Any]:
+def write_fields(record: Any, *, without: Sequence[str] = ()) -> dict[str, Any]:
     """Return the fields of a dataclass by their keys."""
-    return {key: _write(getattr(record, name)) for name, key, _ in _keys(type(record)) if name not in without}
+    return {key: _write(getattr(record, name)) for name, key, _ in _keys(record.__class__) if name not in without}
 
 
 def read_fields(kind: type, stored: Mapping[str, Any], *, without: Sequence[str] = ()) -> dict[str, Any]:

@@ -19,7 +19,7 @@ from typing import Any
 
 from capsize.analysis.coverage_point import CoveragePoint, point_of_count
 from capsize.seed import stream
-from capsize.suite.testbeds.library import BATCH_SIZE, LIBRARY_SHARE, WithLibrary
+from capsize.suite.testbeds.library import BATCH_SIZE, LIBRARY_SHARE
 from capsize.suite.testbeds.simulated import SimulatedCore
 from capsize.suite.testbeds.testbed import Testbed
 from capsize.suite.trial import LibraryTrial, Trial, TrialResult
@@ -55,13 +55,17 @@ def _simulate_as_stored(testbed: SimulatedCore, trials: Sequence[Trial]) -> list
 class Search:
     """The trials of the hunt with this seed. It writes `lines()` after each generation, and `restore` reads them."""
 
-    def __init__(self, seed: int, testbed: Testbed) -> None:
+    def __init__(self, seed: int, testbed: Testbed, library: SimulatedCore | None = None) -> None:
         self.seed = seed
-        self.testbed = testbed
+        self.testbed, self.library = testbed, library
         self.learned = 0
         """Finished generations: the number of the next one."""
         self.situations = Counter[CoveragePoint]()
         """Every situation seen so far, with the number of trials that were in it."""
+
+    def testbed_for(self, trial: Trial) -> Testbed:
+        """Return the testbed that runs a trial."""
+        return self.library if self.library is not None and isinstance(trial, LibraryTrial) else self.testbed
 
     def job(self, positions: Iterator[int], choose: Choose | None = None) -> NewTrials:
         """Return the job that runs the trial at the next position; on the simulator, a group of them."""
@@ -69,7 +73,7 @@ class Search:
             group = list(islice(positions, self.testbed.group_size))
             return NewTrials(Call(partial(_simulate_as_stored, self.testbed)), list(map(self.trial, group)), group)
         trial = self.trial(position := next(positions), choose)
-        return NewTrials(self.testbed.testbed_for(trial), as_stored(trial), [position])
+        return NewTrials(self.testbed_for(trial), as_stored(trial), [position])
 
     def trial(self, position: int, choose: Choose | None = None) -> Trial:
         """Return the trial at a position, counted from 0. `choose` replaces the testbed's random choice."""
@@ -78,7 +82,7 @@ class Search:
         if index < len(first):
             return first[index]
         seed = stream(self.seed, "trial", generation, index - len(first)).getrandbits(48)
-        share = LIBRARY_SHARE if isinstance(self.testbed, WithLibrary) else 0.0
+        share = 0.0 if self.library is None else LIBRARY_SHARE
         batches = int(share * position)
         if int(share * (position + 1)) > batches:
             return LibraryTrial.batch(seed, BATCH_SIZE)

@@ -18,6 +18,7 @@ from capsize.hunt.search import GENERATION_SIZE, Search
 from capsize.hunt.state import HuntState
 from capsize.hunt.status import status_line
 from capsize.hunt.triage import Triage
+from capsize.suite.testbeds.simulated import SimulatedCore
 from capsize.suite.testbeds.testbed import Testbed
 from capsize.suite.trial import TrialResult
 from capsize.text.progress_lines import left_out_line
@@ -26,7 +27,8 @@ from capsize.text.progress_lines import left_out_line
 class Hunt:
     """One hunt in its folder of the store. `run_hunt` starts or continues it.
 
-    `log` gets lines of progress, `show` the status line. `focus` chooses the trials on real nodes.
+    `log` gets lines of progress, `show` the status line. `focus` chooses the trials on real nodes, and their
+    `library` is simulated in between.
     """
 
     def __init__(
@@ -37,6 +39,7 @@ class Hunt:
         seed: int,
         asked: Mapping[str, Any],
         focus: Focus | None = None,
+        library: SimulatedCore | None = None,
         ignore: Iterable[str] = (),
         argv: Sequence[str] = (),
         log: Callable[[str], object] = lambda line: None,
@@ -44,15 +47,14 @@ class Hunt:
     ) -> None:
         self.folder = HuntFolder(folder)
         started_at = datetime.now(UTC).isoformat(timespec="seconds")
-        new = HuntState(
-            seed, asked, testbed.about, testbed.faults, started_at, tuple(argv), str(ProcessIdentity.this())
-        )
+        about = testbed.about if library is None else f"{testbed.about} with {library.about}"
+        new = HuntState(seed, asked, about, testbed.faults, started_at, tuple(argv), str(ProcessIdentity.this()))
         stored = self.folder.read_state(new)
         self.resumed = stored is not None
         self.state = stored or new
-        self.search = Search(self.state.seed, testbed)
+        self.search = Search(self.state.seed, testbed, library)
         self.search.restore(self.folder.read_learned())
-        self.triage = Triage(self.folder, testbed, self.state, ignore, log)
+        self.triage = Triage(self.folder, self.search.testbed_for, self.state, ignore, log)
         self.focus, self.log, self.show = focus, log, show
         if focus is not None:
             self.state.tried.generated.limit_to(focus.scenarios.possible(self.state.tried))

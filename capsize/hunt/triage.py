@@ -52,13 +52,14 @@ class Triage:
     def __init__(
         self,
         folder: HuntFolder,
-        testbed: Testbed,
+        testbed_for: Callable[[Trial], Testbed],
         state: HuntState,
         ignore: Iterable[str],
         log: Callable[[str], object],
     ) -> None:
         self.findings = folder.read_findings()
-        self._folder, self._testbed, self._state, self._ignore, self._log = folder, testbed, state, tuple(ignore), log
+        self._folder, self._state, self._ignore, self._log = folder, state, tuple(ignore), log
+        self._testbed_for = testbed_for
         self._searches: dict[HuntFinding, RealSearch] = {}
         self._unsaved: set[HuntFinding] = set()
         self._with_old_issue: set[HuntFinding] = set()
@@ -68,7 +69,7 @@ class Triage:
 
     def command(self, hunted: HuntFinding) -> str:
         """Return the command that repeats a finding in its smallest form."""
-        return self._testbed.testbed_for(hunted.first.trial).command(hunted.best.trial, hunted.folder)
+        return self._testbed_for(hunted.first.trial).command(hunted.best.trial, hunted.folder)
 
     def finding_of(self, names: Collection[str], *, exact: bool) -> HuntFinding | None:
         """Return the finding with one of these anomalies. Real and simulated runs have separate findings."""
@@ -106,7 +107,7 @@ class Triage:
         return hunted
 
     def _new_finding(self, result: TrialResult, run_number: int) -> HuntFinding:
-        name, trial, testbed = result.names[0], result.trial, self._testbed.testbed_for(result.trial)
+        name, trial, testbed = result.names[0], result.trial, self._testbed_for(result.trial)
         if isinstance(testbed, SimulatedCore):
             now = testbed.fingerprint()
             reproducer = SimulatedReproducer(trial, **testbed.library_of or {"core": testbed.core})
@@ -179,7 +180,7 @@ class Triage:
         assert isinstance(whole, RealReproducer)
         original = replace(Candidate.of(trial), schedule=whole.schedule, time_limit_s=whole.config.time_limit_s)
         log = tries.TryLog(hunted.folder / tries.FILE, about={"trial": trial.name})
-        testbed = self._testbed.testbed_for(trial).for_variants()
+        testbed = self._testbed_for(trial).for_variants()
         self._searches[hunted] = RealSearch(finding, run, original, testbed, run.parent, log, keeps_workload=True)
 
     def _next_try(self, hunted: HuntFinding) -> TryJob | None:
@@ -214,7 +215,7 @@ class Triage:
 
     # -- on the simulator --------------------------------------------------------------------------------------------
     def _simulator_of(self, hunted: HuntFinding) -> SimulatedCore | None:
-        testbed = self._testbed.testbed_for(hunted.first.trial)
+        testbed = self._testbed_for(hunted.first.trial)
         return testbed if isinstance(testbed, SimulatedCore) else None
 
     def _record_smallest(self, hunted: HuntFinding, testbed: SimulatedCore, result: TrialResult | None) -> None:

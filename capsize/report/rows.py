@@ -8,7 +8,7 @@ from enum import IntEnum, auto
 from typing import Any, Literal
 
 from capsize.checker.liveness.majorities import ARRANGED_ELECTION
-from capsize.diagnosis.answering_node import LOST, POLL_DELAY_NS, AnsweringNodes
+from capsize.diagnosis.answering_node import LOST, POLL_DELAY_NS, AnsweringNodes, answered_ns
 from capsize.diagnosis.exposure import Exposure, exposure_ns
 from capsize.diagnosis.recorded import row_of
 from capsize.diagnosis.root_cause.consequences import ENDS
@@ -145,12 +145,8 @@ def _start_ns(row: Row) -> int:
     return row.time_ns if row.operation is None else row.operation.call_ns
 
 
-def _end_ns(op: Operation) -> int:
-    return op.call_ns if op.return_ns is None else op.return_ns
-
-
 def _operation_rows(anomaly: Anomaly, traces: Traces) -> Iterator[Row]:
-    operations = sorted(anomaly.operations, key=lambda op: (_end_ns(op), op.call))
+    operations = sorted(anomaly.operations, key=lambda op: (answered_ns(op), op.call))
     named = JsonObject(anomaly.details).child("wrong")
     wrong = [op for op in operations if (op.process, op.call_ns) == (named.get("process"), named.get("call_ns"))]
     needed = [*wrong, *operations[-MAX_OPERATIONS:]]
@@ -164,7 +160,7 @@ def _operation_rows(anomaly: Anomaly, traces: Traces) -> Iterator[Row]:
         if has_many_keys and op.key is not None:
             text = f"key {short_key(op.key)}: {text}"
         nodes = (str(node),) if node else ()
-        yield Row(_end_ns(op), "operation", text, nodes, rank, operation=op, number=row_of(op, traces.history))
+        yield Row(answered_ns(op), "operation", text, nodes, rank, operation=op, number=row_of(op, traces.history))
 
 
 def operation_text(op: Operation) -> str:

@@ -49,8 +49,8 @@ def note_lines(text: str, commands: Sequence[str] = ()) -> list[str]:
     return [*wrapped("  note    ", text), *(f"            {terminal_line(each)}" for each in commands)]
 
 
-def operations_of(*verdicts: Verdict) -> int:
-    return sum(HealthFigures.of(verdict.figures).operations or 0 for verdict in verdicts)
+def operations_of(verdict: Verdict) -> int:
+    return HealthFigures.of(verdict.figures).operations or 0
 
 
 def headline(verdict: Verdict, *, workload: str, seed: int) -> str:
@@ -70,20 +70,11 @@ def first_line(word: str, *facts: str) -> str:
     return terminal_line(f"{word.upper():<8} {' · '.join(filter(None, facts))}")
 
 
-def faults_landed(*verdicts: Verdict) -> str:
-    """Return "faults landed 8/9 (1 skipped)", or "no faults" if the runs had none."""
-    counts = landed_counts(*verdicts)
-    return "no faults" if counts is None else f"faults landed {counts}"
-
-
-def landed_counts(*verdicts: Verdict) -> str | None:
-    """Return `landed_of` for all faults of these runs; None if the runs had no faults."""
-    kinds = [kind for verdict in verdicts for kind in HealthFigures.of(verdict.figures).faults.values()]
-    if not kinds:
-        return None
+def faults_landed(verdict: Verdict) -> str:
+    """Return "faults landed 8/9 (1 skipped)", or "no faults" if the run had none."""
+    kinds = HealthFigures.of(verdict.figures).faults.values()
     intended, landed = sum(kind.intended for kind in kinds), sum(kind.landed for kind in kinds)
-    skipped = sum(kind.skipped for kind in kinds)
-    return landed_of(landed, intended, skipped)
+    return f"faults landed {landed_of(landed, intended, sum(kind.skipped for kind in kinds))}" if kinds else "no faults"
 
 
 def landed_of(landed: int, tried: int, skipped: int) -> str:
@@ -95,12 +86,6 @@ def landed_of(landed: int, tried: int, skipped: int) -> str:
     others = [f"{number} {word}" for word, number in (("skipped", skipped), ("missed", tried - landed)) if number > 0]
     counts = f"{landed}/{tried + skipped}"
     return f"{counts} ({', '.join(others)})" if others else counts
-
-
-def checked_lines(*verdicts: Verdict) -> list[str]:
-    """Return the line that says what these runs checked, if all of them are valid."""
-    is_valid = all(verdict.valid is True for verdict in verdicts)
-    return wrapped("  checked ", checked(*verdicts)) if is_valid else []
 
 
 def render(
@@ -136,7 +121,7 @@ def render(
         facts = f"{workload} · seed {seed} · {count(operations_of(verdict), 'operation')}"
         return "\n".join(failure_lines(summary, facts, ending, HEIGHT + len(of_client)))
     lines = [headline(verdict, workload=workload, seed=seed), *(f"  {line}" for line in problems(verdict))]
-    lines += checked_lines(verdict)
+    lines += wrapped("  checked ", checked(verdict)) if verdict.valid is True else []
     lines += checklist_lines(verdict)
     if not has_played(verdict):  # otherwise only the report has them
         lines += [line for note in survival_notes(verdict) for line in wrapped("  state   ", note)]
@@ -144,16 +129,16 @@ def render(
     if verdict.valid is True and report is not None:
         lines += [line for note in warnings(verdict, run) for line in note_lines(note)]
         untested = JsonObject.of(None if has_played(verdict) else verdict.figures.get("untested"))
-        lines += gap_lines([verdict], untested.text("brief") or untested.text("summary"))
+        lines += gap_lines(verdict, untested.text("brief") or untested.text("summary"))
     else:
         lines += [line for note in (*unchecked(verdict), *remarks(verdict, run)) for line in note_lines(note)]
         lines += untested_lines(verdict)
     return "\n".join(map(terminal_line, [*lines, *ending]))
 
 
-def gap_lines(verdicts: Sequence[Verdict], untested: str) -> list[str]:
+def gap_lines(verdict: Verdict, untested: str) -> list[str]:
     """Return one note on the checks that did not run and on what was not tested; the report has the reasons."""
-    checks = dict.fromkeys(check for verdict in verdicts for check, _ in _unchecked(verdict))
+    checks = dict.fromkeys(check for check, _ in _unchecked(verdict))
     gaps = [f"not checked: {', '.join(checks)}" if checks else None, untested]
     return note_lines("; ".join(filter(None, gaps)))
 

@@ -40,7 +40,7 @@ def profile(
     name: str, nodes: int, faults: tuple[str, ...], options: Mapping[str, str] | None = None, **settings: Any
 ) -> RunConfig:
     """Return the config of one kind of run. A short `timeout_s` leaves more time for reads while writes are blocked."""
-    usual = {"workload": "kv", "time_limit_s": 10.0, "rate": 250.0, "concurrency": 2, "timeout_s": 1.5}
+    usual: dict[str, Any] = {"workload": "kv", "time_limit_s": 10.0, "rate": 250.0, "concurrency": 2, "timeout_s": 1.5}
     config = RunConfig(seed=0, system="raft", name=name, nodes=nodes, faults=faults, recovery_timeout_s=15.0)
     return replace(config, options={**FAST_TIMERS, **(options or {})}, **usual | settings)
 

@@ -14,7 +14,7 @@ from capsize.checker.invariants import INVARIANTS
 from capsize.checker.liveness import stall
 from capsize.checker.transactions.anomalies import HEADLINES
 from capsize.diagnosis.catalog import CATALOG, ROWS, most_severe_first
-from capsize.diagnosis.root_cause.violations import AFTER, KINDS
+from capsize.diagnosis.root_cause.violations import AFTER, KINDS, SEVERAL
 from capsize.history.verdict import Anomaly, Verdict
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -99,7 +99,9 @@ def test_the_kinds_of_violations_and_their_sentences_agree() -> None:
 
 def test_every_kind_can_be_said_of_several_nodes() -> None:
     for wording in (*KINDS.values(), *AFTER.values()):
-        assert not re.search(r"\bits\b|\bit (had|was not)\b|as (a new leader|a follower|leader\b)", wording.of(2))
+        assert not re.search(
+            r"\bits\b|\bit (had|was not)\b|as (a new leader|a follower|leader\b)", wording.format_map(SEVERAL)
+        )
 
 
 def test_losses_come_before_stale_reads_and_both_before_violated_invariants() -> None:

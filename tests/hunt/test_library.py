@@ -15,17 +15,15 @@ from capsize.history import store
 from capsize.hunt.session import Hunt
 from capsize.hunt.supply import Limits, run_hunt
 from capsize.nemesis.schedule import Schedule
-from capsize.suite.testbeds.library import WithLibrary, simulated_library, with_library
-from capsize.suite.testbeds.real_nodes import RealNodes
+from capsize.suite.testbeds.library import library_for_hunt, simulated_library
 from capsize.suite.testbeds.testbed import Testbed
 from capsize.suite.trial import Trial, TrialResult
 
 SYSTEM = "fake_cluster:FakeWithLibrary"
 
 
-def nodes(system: str = SYSTEM, **options: str) -> RealNodes:
-    config = RunConfig(seed=7, system=system, options=options, faults=("kill", "remove-member"))
-    return RealNodes(config, {}, Path("store"))
+def nodes(system: str = SYSTEM, **options: str) -> RunConfig:
+    return RunConfig(seed=7, system=system, options=options, faults=("kill", "remove-member"))
 
 
 class Stale(Testbed):
@@ -57,35 +55,34 @@ def test_findings_of_the_library_stand_beside_those_of_the_nodes(
 ) -> None:
     monkeypatch.setattr("capsize.hunt.search.BATCH_SIZE", 6)
     real: Any = Stale(tmp_path / "hunt")
-    testbed = WithLibrary(real, simulated_library(SYSTEM, {"depth": "2"}, faults=["power-loss"], nodes=3))
-    hunt = Hunt(tmp_path / "hunt", testbed, seed=7, asked={})
+    library = simulated_library(SYSTEM, {"depth": "2"}, faults=["power-loss"], nodes=3)
+    hunt = Hunt(tmp_path / "hunt", real, seed=7, asked={}, library=library)
     run_hunt(hunt, Limits(3600, runs=4))
     names = sorted(finding.folder.name for finding in hunt.confirmed)
     assert names == ["library-stale-read", "stale-read"]
     (found,) = (each for each in hunt.confirmed if each.finding.exact)
     assert hunt.triage.command(found) == f"capsize simulate --system {SYSTEM} --trial {found.folder / 'trial.json'}"
     assert (tmp_path / "hunt" / "library-stale-read" / "report.html").exists()
-    again = Hunt(tmp_path / "hunt", testbed, seed=7, asked={})
+    again = Hunt(tmp_path / "hunt", real, seed=7, asked={}, library=library)
     assert again.runs == hunt.runs, "a trial that stands for several runs has its result after an interruption"
     assert invoke(["simulate", "--system", SYSTEM, "--trial", str(found.folder / "trial.json")]) == 1
 
 
 def test_a_hunt_goes_on_without_a_library_that_cannot_be_built() -> None:
     lines: list[str] = []
-    assert with_library(nodes(broken="yes"), {}, lines.append) == nodes(broken="yes")
+    assert library_for_hunt(nodes(broken="yes"), {}, lines.append) is None
     (line,) = lines
     assert re.fullmatch(r"library .*not simulated.*this machine has no compiler", line), "the adapter's own error"
-    assert with_library(nodes("fake_cluster:FakeSystem"), {}, lines.append) == nodes("fake_cluster:FakeSystem")
+    assert library_for_hunt(nodes("fake_cluster:FakeSystem"), {}, lines.append) is None
     assert len(lines) == 1
 
 
 @pytest.mark.slow
 def test_named_faults_hold_for_the_library_too() -> None:
     lines: list[str] = []
-    made = with_library(nodes(), {"faults": ("kill", "remove-member")}, lines.append)
-    assert isinstance(made, WithLibrary)
-    assert made.library.words == ("kill",)
-    assert made.library.fixed == {"mistake": "no-sync"}
+    made = library_for_hunt(nodes(), {"faults": ("kill", "remove-member")}, lines.append)
+    assert made.words == ("kill",)
+    assert made.fixed == {"mistake": "no-sync"}
 
 
 def test_a_system_without_a_library_is_refused() -> None:

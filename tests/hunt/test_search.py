@@ -12,7 +12,6 @@ from capsize.nemesis.faults import FAULTS
 from capsize.nemesis.schedule import Schedule, Step
 from capsize.nemesis.trigger import trigger_from_json
 from capsize.seed import stream
-from capsize.suite.testbeds.library import WithLibrary
 from capsize.suite.testbeds.testbed import Testbed
 from capsize.suite.trial import LibraryTrial, Trial, TrialResult
 
@@ -70,7 +69,7 @@ def test_a_trial_follows_from_the_seed_and_its_position() -> None:
 
 
 def test_the_library_gets_its_share_and_the_other_trials_are_numbered_without_gaps() -> None:
-    search = Search(7, WithLibrary(Table(), None))
+    search = Search(7, Table(), library=Table())
     trials = [search.trial(position, lambda seed, number: number) for position in range(100)]
     assert [trial for trial in trials if not isinstance(trial, LibraryTrial)] == list(range(70))
 

@@ -14,9 +14,8 @@ from capsize.cli import options
 from capsize.cluster.backends.cleanup import cleanup as sweep
 from capsize.cluster.containers.node_image import remove_images
 from capsize.config import Ssh, check_backend_options
+from capsize.errors import CapsizeError
 from capsize.text.formatting import terminal_line
-
-COULD_NOT = 255
 
 
 @click.command("cleanup")
@@ -50,7 +49,7 @@ def cleanup(label: Sequence[str], force: bool, as_json: bool, **hosts: Any) -> i
     removed = [line for each in cleaned for line in each.removed]
     spared = [line for each in cleaned for line in each.spared]
     stuck = [line for each in cleaned for line in each.stuck]
-    code = COULD_NOT if stuck or (label and spared) else 0  # skipping a run is a failure only if --label named it
+    code = CapsizeError.exit_code if stuck or (label and spared) else 0  # only a run of --label must not be skipped
     if as_json:
         print(json.dumps({"version": 1, "command": "cleanup", "removed": removed, "left": [*spared, *stuck]}))
         return code

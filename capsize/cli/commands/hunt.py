@@ -41,7 +41,7 @@ from capsize.report.stored_run import StoredRun
 from capsize.run.interrupts import interruptible
 from capsize.run.plan.planner import prepare_system
 from capsize.run.plan.upgrade import blaming_then, make_upgraded
-from capsize.suite.testbeds.library import with_library
+from capsize.suite.testbeds.library import library_for_hunt
 from capsize.suite.testbeds.real_nodes import RealNodes, real_nodes
 from capsize.suite.testbeds.simulated import DEPENDS_ON_IDS, simulated_testbed
 from capsize.suite.testbeds.testbed import Testbed
@@ -127,20 +127,21 @@ def hunt(
             testbed, why = _real(replace(config, name=name), given, store, progress.log)
         progress.log(backend_line(why))
         folder = claim_folder(store, name, asked, seconds, runs)
-        focus = None
+        focus, library = None, None
         if isinstance(testbed, RealNodes):
             testbed = replace(testbed, base=replace(testbed.base, name=folder.name))
             focus = _focus(testbed, has_default_faults=config.faults == (DEFAULT,))
             if "://" in workers:
                 progress.log("library   not simulated: the machines of --workers do not have its driver")
             else:
-                testbed = with_library(testbed, given, progress.log)
+                library = library_for_hunt(testbed.base, given, progress.log)
         session = Hunt(
             folder,
             testbed,
             seed=config.seed,
             asked=asked,
             focus=focus,
+            library=library,
             ignore=ignore,
             argv=sys.argv,
             log=progress.log,

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import json
 import shlex
-from collections.abc import Sequence
 from pathlib import Path
+from typing import Any
 
 import click
 
@@ -16,7 +16,7 @@ from capsize.cli.commands.shrink import shrink_and_print
 from capsize.cli.run_output import RunOutput
 from capsize.config import parse_options
 from capsize.diagnosis.catalog import anomaly_name
-from capsize.errors import UsageError
+from capsize.errors import CapsizeError, UsageError
 from capsize.finding.confirmation import Replay
 from capsize.finding.outcome import are_related, related_anomalies
 from capsize.finding.rate import Tally
@@ -35,7 +35,7 @@ from capsize.suite.testbeds.alarms import anomaly_names
 @click.option("--backend", show_default=False, help="Run on this backend instead.")
 @click.option("--changed", is_flag=True, help="Declare that the program has changed, if capsize cannot see that.")
 @click.option(
-    "--for", "seconds", type=options.DURATION, default="10m", help="How long to replay each finding, at most."
+    "--for", "time_limit", type=options.DURATION, default="10m", help="How long to replay each finding, at most."
 )
 @click.option("--resolved", is_flag=True, help="RUN: hit the same nodes as the stored run, whichever node leads now.")
 @click.option("--shrink", is_flag=True, help="RUN: the same as `capsize shrink RUN`.")
@@ -45,22 +45,7 @@ from capsize.suite.testbeds.alarms import anomaly_names
 @options.junit
 @options.as_json
 @options.quiet
-def replay(
-    path: Path,
-    system: str | None,
-    opt: Sequence[str],
-    backend: str | None,
-    changed: bool,
-    seconds: float,
-    resolved: bool,
-    shrink: bool,
-    accept: str | None,
-    workers: str,
-    store: Path,
-    junit: Path | None,
-    as_json: bool,
-    quiet: bool,
-) -> int:
+def replay(path: Path, store: Path, shrink: bool, accept: str | None, as_json: bool, quiet: bool, **given: Any) -> int:
     """Check whether a bug is still there.
 
     Runs a FINDING of `capsize shrink`, or each finding in a FOLDER, until it fails or the fix is confirmed. A fix is
@@ -71,16 +56,16 @@ def replay(
     """
     if accept and not shrink:
         raise UsageError("--accept: works only with --shrink")
-    accepted, changes = _accepted(accept) if accept else None, parse_options(opt)
+    accepted, changes = _accepted(accept) if accept else None, parse_options(given["opt"])
     if shrink:
         folder = files.run_folder(path)
-        finding = with_changes(finding_to_repeat(folder, resolved=resolved), system, changes, backend)
+        finding = finding_to_repeat(folder, resolved=given["resolved"])
         session = shrink_and_print(
             folder,
-            finding,
+            with_changes(finding, given["system"], changes, given["backend"]),
             store,
-            seconds,
-            workers,
+            given["time_limit"],
+            given["workers"],
             as_json=as_json,
             quiet=quiet,
             accept=accepted,
@@ -88,23 +73,10 @@ def replay(
         )
         if session.has_reproduced:
             return 0
-        return replaying.COULD_NOT_RUN if session.ended_by else UsageError.exit_code
+        return CapsizeError.exit_code if session.ended_by else UsageError.exit_code
     stored = files.shown(path.resolve())  # the new run moves store/latest
-    output = _Output(store, quiet=quiet, as_json=as_json)
-    with output:
-        result = replaying.replay(
-            path,
-            system=system,
-            opt=opt,
-            backend=backend,
-            changed=changed,
-            time_limit=seconds,
-            resolved=resolved,
-            workers=workers,
-            store=store,
-            junit=junit,
-            listener=output,
-        )
+    with _Output(store, quiet=quiet, as_json=as_json) as output:
+        result = replaying.replay(path, store=store, listener=output, **given)
         if result.run is not None:
             output.print_last_line()
             if not as_json and (anomaly := leading_anomaly(stored)):

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from pathlib import Path
 from typing import Any
 
 import click
@@ -41,20 +39,7 @@ from capsize.config import RunConfig
 @options.summary
 @options.as_json
 @options.quiet
-def run(
-    select: Sequence[str],
-    last_failed: bool,
-    shard: str | None,
-    at_least: float | None,
-    workers: str,
-    ignore: Sequence[str],
-    store: Path,
-    junit: Path | None,
-    summary: Path | None,
-    as_json: bool,
-    quiet: bool,
-    **settings: Any,
-) -> int:
+def run(at_least: float | None, as_json: bool, quiet: bool, **settings: Any) -> int:
     """Test a server: one test for each rule of Raft, each on its own cluster.
 
     A test starts a cluster, puts its nodes into one state, and verifies that they have reached it. Then it heals all
@@ -63,18 +48,6 @@ def run(
     flags = {option.name: option.opts[0] for option in run.params}
     given = {keyword_of(flags[name]): value for name, value in options.only_given(settings).items()}
     with RunOutput(quiet=quiet, as_json=as_json) as output:
-        result = running.run(
-            select=select,
-            last_failed=last_failed,
-            shard=shard,
-            at_least=at_least,
-            workers=workers,
-            ignore=ignore,
-            store=store,
-            junit=junit,
-            summary=summary,
-            listener=output,
-            **given,
-        )
+        result = running.run(at_least=at_least, listener=output, **given)
         output.print_last_line()
     return result.exit_code

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from capsize.diagnosis.kinds import line
-from capsize.diagnosis.recorded import landed_faults
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Diagnosis, facts_of
@@ -75,7 +74,7 @@ def _last_start_ns(node: str, at_ns: int, traces: Traces) -> int:
 
 def _damage(node: str, start_ns: int, end_ns: int, traces: Traces) -> Iterator[Diagnosis]:
     """Yield the last faults of a period that damaged a node's files."""
-    hits = [f for f in landed_faults(traces.history) if node in f.targets and start_ns <= f.start_ns <= end_ns]
+    hits = [f for f in Timeline.of(traces.history).landed() if node in f.targets and start_ns <= f.start_ns <= end_ns]
     damages = [fault for fault in hits if fault.facts.damage]
     texts = [f"{fault.name} at {seconds(fault.start_ns)} ({fault.facts.damage})" for fault in damages]
     if texts:
@@ -108,8 +107,8 @@ def _syncs(node: str, start_ns: int, end_ns: int, traces: Traces) -> list[TraceE
 def _failing_disk(node: str, at_ns: int, traces: Traces) -> Iterator[Diagnosis]:
     """Yield the faults that let the node's disk fail after its last start, and the syncs that it reported in them."""
     since_ns = _last_start_ns(node, at_ns, traces)
-    hits = [f for f in landed_faults(traces.history) if node in f.targets and f.facts.layer == "disk"]
-    heals = [fault.healed_ns for fault in hits if fault.healed_ns is not None]  # one may end the others, too
+    hits = [f for f in Timeline.of(traces.history).landed() if node in f.targets and f.facts.layer == "disk"]
+    heals = [fault.end_ns for fault in hits if fault.end_ns is not None]  # one may end the others, too
     periods: list[tuple[int, int, str]] = []
     for fault in hits:
         end_ns = min([at_ns, *(heal for heal in heals if heal > fault.start_ns)])

@@ -24,13 +24,7 @@ class FailureStep:
     """The node's state, or where the response came from."""
     order: tuple[int, int] = (0, 0)
     """`TraceEvent.order`; (0, 0) if the step is not an event of a trace."""
-    message: str = ""
-    """The id of the message that it sends or receives."""
-    sends: bool = False
 
 
 def step_of(event: TraceEvent, kind: Kind) -> FailureStep:
-    text, message = event_text(event), event.message.text("id")
-    return FailureStep(
-        visible(event.node), event.at_ns, kind, text, state_text(event), event.order, message, event.ev == "send"
-    )
+    return FailureStep(visible(event.node), event.at_ns, kind, event_text(event), state_text(event), event.order)

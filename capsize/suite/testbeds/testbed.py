@@ -46,10 +46,6 @@ class Testbed(ABC):
         """Yield the trials that every hunt begins with, always the same."""
         return iter(())
 
-    def testbed_for(self, trial: Trial) -> Testbed:
-        """Return the testbed that runs this trial: itself, unless it combines several."""
-        return self
-
     def for_variants(self) -> Testbed:
         """Return the testbed for the candidates of shrinking. One that cannot run is then unknown, and no error."""
         return self

@@ -89,7 +89,7 @@ def fault_rows(history: History, reads: frozenset[str] = READS) -> list[FaultRow
 
 
 def _add_elections(rows: list[FaultRow], history: History) -> None:
-    elections = {(fault.name, fault.start_ns // 1000): at_ns for fault, at_ns in elections_by_fault(history).items()}
+    elections = {(visible(each.name), each.start_ns // 1000): ns for each, ns in elections_by_fault(history).items()}
     for row in rows:
         if (elected_ns := elections.get((row.name, row.start_us))) is not None:
             row.leader_after_us = elected_ns // 1000 - row.start_us

@@ -79,7 +79,7 @@ def test_a_hunt_lets_the_report_open_with_its_own_finding(tmp_path: Path) -> Non
     report = write_html(run)
     open_report_with("promised-before-durable", run)
     assert first_anomaly(report.read_text()) == "promised-before-durable"
-    assert header(report.read_text())[0].endswith(KINDS["reply-before-commit"].one)
+    assert header(report.read_text())[0].endswith(KINDS["reply-before-commit"])
 
 
 def test_a_finding_in_a_later_chapter_comes_first_and_an_unknown_one_changes_nothing(
