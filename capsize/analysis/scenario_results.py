@@ -63,21 +63,9 @@ class ScenarioResult:
     @classmethod
     def from_json(cls, stored: JsonObject) -> ScenarioResult:
         """Return what `to_json` wrote. An outcome of a later release counts as unknown."""
-        return cls(
-            stored.text("name") or None,
-            next((each for each in Outcome if each == stored.text("outcome")), Outcome.UNKNOWN),
-            stored.text("reason") or None,
-            stored.number("seconds") or 0.0,
-            stored.get("is_reached") is True,
-            next((each for each in Unplayed if each == stored.text("unplayed")), None),
-            tuple(stored.texts("lacks")),
-            tuple(stored.texts("crashed_at")),
-            tuple(stored.texts("crash_points")),
-            stored.get("is_hidden") is True,
-            stored.get("wants_snapshots") is True,
-            stored.text("anomaly") or None,
-            stored.text("known_bug") or None,
-        )
+        outcome = next((each for each in Outcome if each == stored.text("outcome")), Outcome.UNKNOWN)
+        unplayed = next((each for each in Unplayed if each == stored.text("unplayed")), None)
+        return stored.read(cls, outcome=outcome, unplayed=unplayed)
 
 
 def combine(results: Iterable[ScenarioResult]) -> list[ScenarioResult]:

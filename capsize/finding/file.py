@@ -185,8 +185,7 @@ class Finding:
 
     def write(self, path: Path) -> None:
         """Write the file, completely or not at all."""
-        with store.store_errors(path.parent, "make the folder"):
-            path.parent.mkdir(parents=True, exist_ok=True)
+        store.make_folder(path.parent)
         store.write_text(path, self.to_text(path.parent))
 
     @classmethod

@@ -73,8 +73,7 @@ def replay_finding(
     """
     root, began_s = root.absolute(), time.monotonic()
     store.make_store(root)
-    with store.store_errors(root / RUNS, "make the folder"):
-        (root / RUNS).mkdir(exist_ok=True)
+    store.make_folder(root / RUNS)
     shown_runs = store.shown(root / RUNS)  # before the working directory changes
     close_drivers()  # a running driver may have older code, or be that of another folder
     with_old_settings = _with_changes(finding, system, {}, backend)

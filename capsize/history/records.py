@@ -1,4 +1,7 @@
-"""Writes dataclasses as JSON objects, and reads them by the annotations of their fields."""
+"""Writes dataclasses as JSON objects, and reads them by the annotations of their fields.
+
+A value that does not fit is an error. What must open even if it is damaged is read with `JsonObject`.
+"""
 
 from __future__ import annotations
 

@@ -77,6 +77,13 @@ def make_store(store: Path) -> None:
     write_text(store / ".gitignore", "*\n")
 
 
+def make_folder(path: Path) -> Path:
+    """Create a folder with its parents unless it exists, and return it. Raises StoreError."""
+    with store_errors(path, "make the folder"):
+        path.mkdir(parents=True, exist_ok=True)
+    return path
+
+
 def check_name(name: str) -> None:
     """Raise UsageError if tests cannot be stored in a folder of this name."""
     if name in (LATEST, CAMPAIGNS, SUITES):
@@ -91,8 +98,7 @@ def new_folder(store: Path, name: str, seed: int, started: datetime, test: str |
         stem += f"-{re.sub(r'[^a-z0-9]+', '-', test.lower())[:MAX_TEST_NAME].strip('-')}"
     parent = store / name
     make_store(store)
-    with store_errors(parent, "make the folder"):
-        parent.mkdir(parents=True, exist_ok=True)
+    make_folder(parent)
     for again in range(1, 1000):
         folder = parent / (stem if again == 1 else f"{stem}-{again}")
         with store_errors(folder, "make the folder"):

@@ -110,8 +110,7 @@ class SuiteRecord:
     def write(self, root: Path) -> None:
         """Write the record into the store at `root`. Raises StoreError."""
         store.make_store(root)
-        with store.store_errors(root / store.SUITES, "make the folder"):
-            (root / store.SUITES).mkdir(exist_ok=True)
+        store.make_folder(root / store.SUITES)
         data: dict[str, Any] = {"version": store.VERSION, "valid": self.valid, **asdict(self)}
         store.write_json(root / store.SUITES / f"{self.name}.json", data)
 

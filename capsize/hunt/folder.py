@@ -45,8 +45,7 @@ class HuntFolder:
     def __init__(self, path: Path) -> None:
         self.path = path
         self._run_bytes: dict[Path, int] = {}
-        with store.store_errors(path, "make the folder"):
-            (path / FINDINGS).mkdir(parents=True, exist_ok=True)
+        store.make_folder(path / FINDINGS)
 
     def read_state(self, new: HuntState) -> HuntState | None:
         """Return the state of an earlier session, with the command line and owner of `new`; None if there was none."""
@@ -95,13 +94,6 @@ class HuntFolder:
     def read_findings(self) -> list[HuntFinding]:
         """Return the stored findings, ordered by name."""
         return [HuntFinding.read(path.parent) for path in sorted(self.path.glob(f"{FINDINGS}/*/{FILE}"))]
-
-    def make_finding_folder(self, name: str) -> Path:
-        """Make the folder of a finding, and return it."""
-        folder = self.path / FINDINGS / name
-        with store.store_errors(folder, "make the folder"):
-            folder.mkdir(parents=True, exist_ok=True)
-        return folder
 
     def remove_run(self, name: str) -> None:
         """Remove the folder of a run."""

@@ -20,7 +20,7 @@ from capsize.finding.shrink.real_search import RealSearch, TryJob
 from capsize.finding.sources import finding_of_run, with_first_trial
 from capsize.history import store
 from capsize.hunt.finding import UNCONFIRMED_FIX, HuntFinding
-from capsize.hunt.folder import HuntFolder
+from capsize.hunt.folder import FINDINGS, HuntFolder
 from capsize.hunt.state import HuntState
 from capsize.run.interrupts import EndedEarly
 from capsize.suite.candidate import Candidate
@@ -115,7 +115,7 @@ class Triage:
             finding = with_first_trial(finding, trial)
         else:
             finding = finding_of_run(self._folder.path / result.evidence, name)
-        folder = self._folder.make_finding_folder(name if result.batch is None else f"library-{name}")
+        folder = store.make_folder(self._folder.path / FINDINGS / (name if result.batch is None else f"library-{name}"))
         self.findings.append(hunted := HuntFinding(folder, finding, result, result))
         self._log(f"found     {name}, in run {run_number:,}: {folder}")
         self._begin_search(hunted)

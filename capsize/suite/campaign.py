@@ -151,8 +151,7 @@ class CampaignFile:
         self._data["families"] = list(map(asdict, families))
         path = self.root / store.CAMPAIGNS / f"{self.name}.json"
         try:
-            with store.store_errors(path.parent, "make the folder"):
-                path.parent.mkdir(parents=True, exist_ok=True)
+            store.make_folder(path.parent)
             store.write_json(path, self._data)
             return write_campaign_page(self.root, self.name)
         except CapsizeError as error:

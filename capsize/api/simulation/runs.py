@@ -30,7 +30,7 @@ from capsize.class_loader.scope import isolated
 from capsize.diagnosis.catalog import anomaly_name
 from capsize.errors import CapsizeError, UsageError
 from capsize.history.output_files import Output
-from capsize.history.store import link_latest, make_store, new_folder, read_json, store_errors
+from capsize.history.store import link_latest, make_folder, make_store, new_folder, read_json
 from capsize.run.interrupts import EndedEarly, Interrupted, interruptible
 from capsize.simulator.coverage.summary import Coverage
 from capsize.suite.in_order import in_groups
@@ -181,8 +181,7 @@ def _prepare_files(trials: Sequence[Trial], save_schedule: Path | None, store: P
         Output.SCHEDULE.write(save_schedule, trials[-1].schedule.to_text(), "--save-schedule")
     if store is not None:
         make_store(store)
-        with store_errors(store, "make the folder"):
-            (store / RUNS).mkdir(parents=True, exist_ok=True)
+        make_folder(store / RUNS)
 
 
 def _diagnose(results: Results, testbed: SimulatedCore, repeat: str, report: Path | None, listener: Listener) -> None:

@@ -169,8 +169,7 @@ def _not_found(why: str, code: int = 404) -> Response:
     return HTMLResponse(html("missing.html.j2", title="not found", why=why), code)
 
 
-async def _http_error(request: Request, error: Exception) -> Response:
-    del request
+async def _http_error(_request: Request, error: Exception) -> Response:
     code = int(getattr(error, "status_code", 404))
     return _not_found("These pages are read-only." if code == 405 else "There is no such page.", code)
 
@@ -233,8 +232,7 @@ def _index_rows(request: Request, served: Served) -> Response:
     return _page("rows", **_listing(request, served))
 
 
-def _campaigns(request: Request, served: Served) -> Response:
-    del request
+def _campaigns(_request: Request, served: Served) -> Response:
     return _page("campaigns", title="campaigns", campaigns=served.catalogue.campaigns(), hunts=hunts(served.store))
 
 
@@ -254,8 +252,7 @@ def _campaign(request: Request, served: Served) -> Response:
     return _page("campaign", campaign=campaign)
 
 
-def _latest(request: Request, served: Served) -> Response:
-    del request
+def _latest(_request: Request, served: Served) -> Response:
     rows = served.catalogue.rows()
     if not rows:
         raise Absent
@@ -416,8 +413,7 @@ async def _follow(request: Request, served: Served, tail: Tail) -> AsyncIterator
             continue
 
 
-def _static(request: Request, served: Served) -> Response:
-    del served
+def _static(request: Request, _served: Served) -> Response:
     name = request.path_params["name"]
     if name not in STATIC:
         raise Absent

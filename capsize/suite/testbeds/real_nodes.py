@@ -162,8 +162,7 @@ class RealNodes(Testbed):
     def execute(self, trial: Trial) -> TrialResult:
         """Run a trial and check it. Raises CapsizeError if it cannot run, EndedEarly after a signal."""
         schedule = self.root / self.base.folder_name / SCHEDULES / f"{trial.name}.json"
-        with store.store_errors(schedule.parent, "make the folder"):
-            schedule.parent.mkdir(parents=True, exist_ok=True)
+        store.make_folder(schedule.parent)
         store.write_text(schedule, trial.schedule.to_text())
         config = self.config(trial, schedule)
         began = time.monotonic()

@@ -104,7 +104,7 @@ def test_each_kind_of_finding_has_one_line_with_its_first_seeds() -> None:
 def test_single_runs_that_proved_too_little_do_not_change_the_exit_code(
     weak: int, code: int, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    def executed(testbed: object, trials: Sequence[Trial], *_: object) -> Iterator[TrialResult]:
+    def executed(testbed: object, trials: Sequence[Trial], *_: object, waits: bool) -> Iterator[TrialResult]:
         for number, trial in enumerate(trials):
             sums = {"operations": 9, "faults": 0, "events": 0}
             valid: Validity = "unknown" if number < weak else True
@@ -119,7 +119,7 @@ def test_single_runs_that_proved_too_little_do_not_change_the_exit_code(
 def test_after_ctrl_c_the_finished_runs_are_printed(
     valid: Validity, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    def executed(testbed: object, trials: Sequence[Trial], *_: object) -> Iterator[TrialResult]:
+    def executed(testbed: object, trials: Sequence[Trial], *_: object, waits: bool) -> Iterator[TrialResult]:
         sums = {"operations": 9, "faults": 0, "events": 0}
         for trial in trials[:2]:
             found = result(trial.seed, *([] if valid else ["stale-read"]), valid=valid)
