@@ -294,9 +294,7 @@ class Node:
         elif what in ADMIN:
             rid = self._ask(connection, frame)
             self.step(AdminRequest(rid, str(what), frame.get("argument")))
-        elif what == "peer":
-            connection.peer_name = str(frame.get("node"))
-        else:
+        elif what != "peer":  # a peer's greeting needs no answer
             raise BadFrame(f"unknown request {what!r}")
 
     def status(self) -> dict[str, Any]:
