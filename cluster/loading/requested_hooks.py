@@ -18,7 +18,8 @@ from capsize.cluster.loading.declarations import REQUESTS, Hook
 from capsize.cluster.loading.guard import limit_s
 from capsize.cluster.loading.typed_values import WrongValueError, convert
 from capsize.cluster.node import Node
-from capsize.cluster.protocols.json_lines import ProgramClient
+from capsize.cluster.protocols.json_lines import NotKnown, ProgramClient
+from capsize.cluster.protocols.program_pool import PooledClient
 from capsize.cluster.system import GroupStatus, NodeStatus, System
 from capsize.errors import AdapterError, DefiniteError
 from capsize.supervisor import SupervisedThread
@@ -29,6 +30,8 @@ IDLE_S = 10.0
 """Without a status for this long, the run is over: a hunt must not keep the clients of all its runs."""
 SHARE = 0.8
 """The part of a hook's time limit that the answer may take; the rest is for starting the client."""
+QUESTIONS = ("members", "learners", "replica")
+"""These hooks change nothing. So they are first tried with a short timeout, which any idle program can serve."""
 
 
 class HookClient(Protocol):
@@ -67,11 +70,14 @@ class HookRequests:
         node, value = hook.address(self._system, arguments)
         if hook.name == "group_of":
             return self._group_of(hook, node, value)
+        if hook.name in QUESTIONS and isinstance(self._connect(node), PooledClient):
+            with contextlib.suppress(OSError, DefiniteError, NotKnown):
+                return self._send(hook, node, value, STATUS_S)
         return self._status(node) if hook.name == "status" else self._send(hook, node, value)
 
-    def _send(self, hook: Hook, node: Node, value: Any) -> Any:
+    def _send(self, hook: Hook, node: Node, value: Any, timeout_s: float | None = None) -> Any:
         client = self._connect(node)
-        client.timeout_s = SHARE * limit_s(self._system, hook.name)
+        client.timeout_s = timeout_s or SHARE * limit_s(self._system, hook.name)
         with contextlib.closing(client):
             try:
                 client.open()

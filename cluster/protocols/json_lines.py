@@ -199,6 +199,8 @@ class ProgramClient(LineClient):
         self._stderr: IO[bytes] | None = None
         self._buffer = b""
         self._deadline = 0.0
+        self.own_timeout_s = 0.0
+        """The timeout that the running program got at its start."""
 
     @property
     def is_running(self) -> bool:
@@ -221,7 +223,7 @@ class ProgramClient(LineClient):
     def _start(self) -> None:
         if problem := why_not_startable(self.argv[0], self.cwd):
             raise AdapterError(f"the client program {self.argv[0]} could not be started: {problem}")
-        self._buffer = b""
+        self._buffer, self.own_timeout_s = b"", self.timeout_s
         self._stderr = tempfile.TemporaryFile()  # noqa: SIM115 (lives as long as the program)
         environment = {**os.environ, **self.env, "CAPSIZE_TIMEOUT_S": f"{self.timeout_s:g}", "PYTHONUNBUFFERED": "1"}
         try:

@@ -32,17 +32,18 @@ class ProgramPool:
 
     def __init__(self) -> None:
         self._idle: dict[ProgramClient, Hashable] = {}
-        """Each program with its key."""
+        """Each program with its key, the one that has waited longest first."""
         self._used_s = 0.0
         self._is_expiring = False
         self._lock = threading.Lock()
 
-    def take(self, key: Hashable) -> ProgramClient | None:
-        """Return the running program with this key that has waited longest, if there is one."""
+    def take(self, key: Hashable, timeout_s: float) -> ProgramClient | None:
+        """Return a running program with this key: that with the shortest timeout of at least `timeout_s`."""
         while True:
             with self._lock:
                 self._used_s = time.monotonic()
-                program = next((each for each, its_key in self._idle.items() if its_key == key), None)
+                fit = (each for each, its in self._idle.items() if its == key and each.own_timeout_s >= timeout_s)
+                program = min(fit, key=lambda each: each.own_timeout_s, default=None)
                 if program is None:
                     return None
                 del self._idle[program]
@@ -90,12 +91,11 @@ class PooledClient(Client):
         self._pool = pool
         self._model = model
         self._program: ProgramClient | None = None
-        self._key: Hashable = None
+        self._key = model.argv, tuple(model.env.items())
         self._in_use = False
 
     def open(self) -> None:
-        self._key = self._model.argv, tuple(self._model.env.items()), self.timeout_s
-        used = self._pool.take(self._key)
+        used = self._pool.take(self._key, self.timeout_s)
         self._program = used or copy.copy(self._model)
         with self._using() as program:
             try:
@@ -131,6 +131,11 @@ class PooledClient(Client):
             if program is None:
                 raise DefiniteError("not connected")
             program.timeout_s = self.timeout_s
-            yield program
+            try:
+                yield program
+            except TimeoutError:
+                if program.own_timeout_s > self.timeout_s:  # it may keep trying for long, and delay the next client
+                    program.close()
+                raise
         finally:
             self._in_use = False

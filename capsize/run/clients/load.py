@@ -262,6 +262,8 @@ class Load:
                 self._waiter.until(self._is_leader_silent, FOLLOWER_PAUSE_S, IDLE)
             if self._passing is not None and not must_release:
                 is_watcher = bool(self._passing) and (self.workload.only_reads(number) or self._is_alone)
+                if not is_watcher:  # so that the scenarios can use its program
+                    worker.close()
                 self._waiter.until(
                     lambda: self._passing is None, PASSING_S if is_watcher else math.inf, IDLE, every_s=1
                 )

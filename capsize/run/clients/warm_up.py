@@ -19,7 +19,7 @@ from capsize.history.operation import Invocation
 from capsize.machine import usable_cores
 from capsize.run.clients.load import client_settings
 from capsize.run.plan.planner import RunPlan
-from capsize.run.plan.scenarios import OBJECTS_AT_ONCE, quiet_start_s
+from capsize.run.plan.scenarios import quiet_start_s
 from capsize.workloads.framework.objects import has_objects
 
 log = logging.getLogger(__name__)
@@ -43,10 +43,8 @@ def warm_up_programs(plan: RunPlan, cluster: Cluster) -> None:
 def _pooled_clients(plan: RunPlan, cluster: Cluster, in_use: contextlib.ExitStack) -> Iterator[Client]:
     nodes = [node.name for node in cluster.client_nodes]
     settings = client_settings(plan.workload, nodes, plan.config.timeout_s, plan.system.election_s)
-    if not needs_load(plan):
-        del settings[len(nodes) :]
-    if plan.has_scenarios:  # a program keeps the timeout that it was started with
-        settings += [(node, plan.scenario_timeout_s) for node in nodes] * OBJECTS_AT_ONCE
+    if not needs_load(plan):  # a scenario starts further programs when it needs them
+        settings = [(node, plan.scenario_timeout_s) for node in nodes]
     for node, timeout_s in settings:
         client = plan.system.client(cluster.node(node), READY_PROCESS)
         if not client.reuses_program:

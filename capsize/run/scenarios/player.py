@@ -86,8 +86,8 @@ class ScenarioPlayer:
         """Pause the random load, and start to play the scenarios.
 
         No optional scenario begins after `seconds`. The exception is one that precedes a required scenario in a given
-        schedule, because the required one may depend on the state that it leaves. `has_anomaly` is called after each
-        scenario; if it returns True, no further scenario is played.
+        schedule, because the required one may depend on the state that it leaves. `has_anomaly` is called between
+        scenarios; if it returns True, no further scenario is played.
         """
         requests = self._session.requests
         requests.paused_load = self._run.clients.loads[0]
@@ -141,7 +141,7 @@ class ScenarioPlayer:
                 tries=self._run.plan.setup.tries,
                 kind=kind,
             )
-            if has_anomaly():
+            if index + 1 < len(steps) and has_anomaly():
                 self._waiter.cancel()
 
     def _await_recovery(self, number: int) -> None:
