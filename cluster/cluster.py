@@ -81,6 +81,8 @@ class Cluster:
         """The needs of faults for which the nodes were started."""
         self.last_polls: dict[str, Poll] = {}
         """The latest answer of each node, to any caller of `polls`; none after a request that failed."""
+        self.pids: dict[str, int] = {}
+        """The process that was last started on each node."""
         self._starting = {node.name: threading.Lock() for node in nodes}
         self.backend = backend
         self.nodes: tuple[Node, ...] = tuple(nodes)
@@ -185,7 +187,8 @@ class Cluster:
         self._set_up.begin()
 
     def _start_node(self, node: Node) -> int:
-        return node.start(self._first_starts.next_start(node, self.command(node)))
+        pid = self.pids[node.name] = node.start(self._first_starts.next_start(node, self.command(node)))
+        return pid
 
     def _start_all(self, start: Start) -> None:
         if self.system.one_founder:

@@ -19,4 +19,5 @@ def player_of(workload, nodes, connect, recorder, clock, waiter):
 
     routing = Routing(nodes, operations_of(workload))
     recorder.listeners.append(routing.note)
-    return Player(Lanes(nodes, 3, connect, new_worker), routing, waiter, 15.0, workload=workload, recorder=recorder)
+    lanes = Lanes(nodes, 3, connect, new_worker, {})
+    return Player(lanes, routing, waiter, 15.0, workload=workload, recorder=recorder)

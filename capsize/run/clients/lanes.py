@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import math
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Any, NamedTuple
 
@@ -36,10 +36,15 @@ NOT_SENT = Answer("fail")
 
 
 class Lanes:
-    """Sends and records requests. Safe from any thread."""
+    """Sends and records requests. Safe from any thread.
 
-    def __init__(self, nodes: Sequence[str], per_node: int, connect: MakeClient, new_worker: NewWorker) -> None:
-        self.per_node = per_node
+    A client connects again if its node has another of the `pids`: on the old connection, its request would be lost.
+    """
+
+    def __init__(
+        self, nodes: Sequence[str], per_node: int, connect: MakeClient, new_worker: NewWorker, pids: Mapping[str, int]
+    ) -> None:
+        self.per_node, self._pids = per_node, pids
         self.start_s = 0.0
         """How long the last client program took to start. One that is not reused starts again after each failure."""
         self._connect, self._new_worker = connect, new_worker
@@ -55,6 +60,9 @@ class Lanes:
             return NOT_SENT
         try:
             lane.together, worker = together, lane.worker
+            if (pid := self._pids.get(node)) != lane.pid:
+                lane.pid = pid
+                worker.close()
             began_s = waiter.now_s()
             outcome = worker.perform(op)
             self.start_s = worker.open_ns / 1e9
@@ -123,6 +131,7 @@ class _Lane:
 
     def __init__(self, connect: MakeClient, new_worker: Callable[[MakeClient], Worker]) -> None:
         self.together: threading.Barrier | None = None
+        self.pid: int | None = None
         self.worker = new_worker(lambda node, process: _SimultaneousClient(connect(node, process), self))
 
 

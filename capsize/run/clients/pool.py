@@ -71,8 +71,11 @@ class ClientPool:
 
     def new_lanes(self, per_node: int, timeout_s: float) -> Lanes:
         """Return clients that threads can borrow. They connect when they are first used."""
-        nodes = self.routing.nodes
-        lanes = Lanes(nodes, per_node, self.connect, lambda node, make: self.new_probe_client(node, timeout_s, make))
+
+        def new_worker(node: str, make: MakeClient) -> Worker:
+            return self.new_probe_client(node, timeout_s, make)
+
+        lanes = Lanes(self.routing.nodes, per_node, self.connect, new_worker, self._cluster.pids)
         self._lanes.append(lanes)
         return lanes
 

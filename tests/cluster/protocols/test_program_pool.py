@@ -36,9 +36,7 @@ def pool() -> Iterator[ProgramPool]:
     """A pool whose idle programs end with the test."""
     made = ProgramPool()
     yield made
-    for key in list(made._idle.values()):
-        if (program := made.take(key)) is not None:
-            program.close()
+    made.close_idle()
 
 
 def opened(pool: ProgramPool, timeout_s: float = 60.0) -> PooledClient:
@@ -52,19 +50,33 @@ def opened(pool: ProgramPool, timeout_s: float = 60.0) -> PooledClient:
 def test_the_next_client_gets_the_program_after_an_unknown_outcome(
     pool: ProgramPool, request_sent: str, error: type[Exception]
 ) -> None:
-    first = opened(pool)
+    first = opened(pool, 0.5)
+    first.timeout_s = 60.0
     pid = first.request("pid")
     if error is TimeoutError:
         first.timeout_s = 0.5  # only the request that gets no answer has a short timeout
     with pytest.raises(error):
         first.request(request_sent)
     first.close()
-    second = opened(pool)
+    second = opened(pool, 0.5)
+    second.timeout_s = 60.0
     assert second.request("pid") == pid
     second.close()
 
 
-def test_a_program_serves_one_client_at_a_time_and_only_with_its_own_timeout(pool: ProgramPool) -> None:
+def test_a_program_with_a_longer_timeout_serves_a_client_until_it_is_late(pool: ProgramPool) -> None:
+    patient = opened(pool)
+    pid = patient.request("pid")
+    patient.close()
+    hasty = opened(pool, 30.0)
+    assert hasty.request("pid") == pid
+    hasty.timeout_s = 0.1
+    with pytest.raises(TimeoutError):
+        hasty.request("late")
+    assert not psutil.pid_exists(pid)
+
+
+def test_a_program_serves_one_client_at_a_time_and_none_that_waits_longer(pool: ProgramPool) -> None:
     first, second = opened(pool), opened(pool)
     pids = {first.request("pid"), second.request("pid")}
     first.close()
@@ -87,7 +99,7 @@ def test_an_idle_program_stays_while_the_pool_is_in_use(pool: ProgramPool, monke
     client.close()
     for _ in range(3):
         now_s[0] += 0.9 * program_pool.IDLE_S
-        assert pool.take("another key") is None
+        assert pool.take("another key", 1.0) is None
     while looks.acquire(blocking=False):
         pass
     assert all(looks.acquire(timeout=20) for _ in range(2))

@@ -26,7 +26,7 @@ for line in sys.stdin:
 """
 
 
-def warm_up(make_client, has_scenarios=False):
+def warm_up(make_client):
     """Warm up four clients on two nodes. The first one is patient."""
     system = SimpleNamespace(election_s=30.0, client=lambda node, process: make_client(node))
     workload = SimpleNamespace(name="own", threads=4, is_patient=lambda thread: thread == 0)
@@ -38,7 +38,7 @@ def warm_up(make_client, has_scenarios=False):
     plan = SimpleNamespace(
         system=system, workload=workload, config=SimpleNamespace(timeout_s=60.0), has_only_scenarios=False
     )
-    plan.has_scenarios, plan.scenario_timeout_s = has_scenarios, 75.0
+    plan.scenario_timeout_s = 75.0
     warm_up_programs(plan, cluster)
 
 
@@ -58,16 +58,18 @@ def test_each_client_of_the_load_finds_a_program_that_has_served_one_query(outco
         assert client.request("seen") == ["open", "read", "open"]
 
 
-@pytest.mark.parametrize(("has_scenarios", "programs"), [(True, 6), (False, 0)])
-def test_the_clients_of_scenarios_get_programs_with_their_own_timeout(has_scenarios, programs):
+@pytest.mark.parametrize(("has_load", "timeouts_s"), [(True, [90.0, 60.0, 60.0, 60.0]), (False, [75.0, 75.0])])
+def test_a_scenario_begins_with_one_program_for_each_node(has_load, timeouts_s, monkeypatch):
+    monkeypatch.setattr("capsize.run.clients.warm_up.needs_load", lambda plan: has_load)
+    monkeypatch.setattr("capsize.run.clients.warm_up._warm_up", lambda client, query: None)
     clients = []
 
     def make_client(node):
         clients.append(Mock(reuses_program=True, start_s=0.0))
         return clients[-1]
 
-    warm_up(make_client, has_scenarios)
-    assert [client.timeout_s for client in clients].count(75.0) == programs
+    warm_up(make_client)
+    assert [client.timeout_s for client in clients] == timeouts_s
 
 
 def test_other_clients_are_only_closed():

@@ -65,7 +65,7 @@ class Sound:
         self.workload = workload_of(self.spec)(1, 2)
         routing = Routing(NODES, operations_of(self.workload))
         self.recorder.listeners.append(routing.note)
-        clients = Lanes(NODES, 1, self.connect, self.worker)
+        clients = Lanes(NODES, 1, self.connect, self.worker, {})
         self.objects = TimedObjects(
             Player(clients, routing, self.time, 5, workload=self.workload, recorder=self.recorder), self.time, LIMITS
         )
