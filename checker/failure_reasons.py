@@ -1,7 +1,4 @@
-"""Classify the errors of failed operations by the few reasons that most systems share, for a summary.
-
-A verdict depends on these words only in runs and trials that were stored before answers had `not_leader`.
-"""
+"""Classify the errors of failed operations by the few reasons that most systems share, for a summary."""
 
 from __future__ import annotations
 

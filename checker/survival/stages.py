@@ -76,7 +76,7 @@ class Settings:
     """The keys that had a command with an unknown outcome."""
     upgraded: Sequence[str] | None = None
     """The nodes that were upgraded during the load; None without `--then`."""
-    changed_before: Mapping[str, Sequence[str]] = field(default_factory=dict[str, Sequence[str]])
+    changed_before: Mapping[str, Mapping[str, float]] = field(default_factory=dict[str, Mapping[str, float]])
     """For each step, the fields that changed at it on the test's first cluster, if this is the second."""
 
     def rule(self, query: Invocation) -> QueryRule:

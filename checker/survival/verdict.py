@@ -20,7 +20,6 @@ from capsize.checker.survival.by_model import ModelOfRun, Role
 from capsize.checker.survival.comparison import Assessment, Comparison, Guess, Result
 from capsize.checker.survival.control import Cause, Causes
 from capsize.checker.survival.observations import Mismatch, Observations
-from capsize.checker.survival.own_snapshots import nodes_with_snapshot
 from capsize.checker.survival.rules import QueryRule, Why
 from capsize.checker.survival.stages import (
     SETTINGS,
@@ -46,7 +45,7 @@ UNTRIED = "the run ended before capsize could try whether that happens by itself
 UNCLEAR = "capsize could not tell whether that happens by itself"
 ONCE = "that was seen only once, which a rare periodic task can explain"
 CHANGED_ONCE = "changed_once"
-"""A figure: the `fields` of each step whose change only a new cluster can prove, and the step's time as `window_s`."""
+"""A figure: for each step, the fields whose change only a new cluster can prove, with the seconds that it took."""
 NOT_LED = "that node never led, and no query is local"
 NO_SECOND_LEADER = "no query is local, and no two nodes were seen to answer as the leader"
 BEHIND = "the nodes are not known to have applied all entries (`applied_index` in the status)"
@@ -66,7 +65,7 @@ def check_survival(
     if not timeline.lines(SETTINGS):
         reason = stages[-1].facts.text("skipped") or "the run ended before"
         return Verdict(NAME, {Axis.COVERAGE: Finding("unknown", (f"the nodes' state was not compared: {reason}",))})
-    skipped = {_subject(each): each.facts.text("skipped") for each in stages if "skipped" in each.facts}
+    skipped = {_subject(each.step): each.facts.text("skipped") for each in stages if "skipped" in each.facts}
     # The snapshot comes last, unless it makes further steps possible.
     if not any(WITHOUT_STEPS in each.facts or _stands_for_snapshot(each) for each in stages):
         skipped["the state after further steps"] = "the run stopped before them"
@@ -125,7 +124,7 @@ class _Judgement:
         self._causes = Causes(comparison, [each for one in self._assessments.values() for each in one.changes])
         self._survived: list[Stage] = []
         self._doubts: list[str] = []
-        self._once: list[Mismatch] = []
+        self._once: dict[str, dict[str, float]] = {}
 
     def verdict(self) -> Verdict:
         for stage, assessment in self._assessments.items():
@@ -208,12 +207,12 @@ class _Judgement:
             doubts = [self._why_unsettled(stage, assessment)]
         self._doubts += [f"after {STEP_NAMES[stage.step]}, {each}" for each in list(dict.fromkeys(doubts))[:MAX_NAMED]]
         compared = stage.last if stage.step in WITH_COMMANDS else self._seen.before(stage)
-        if doubts or _subject(stage) in self._unchecked:
+        if doubts or _subject(stage.step) in self._unchecked:
             return
         if self._comparison.queries_with_state(compared):
             self._survived.append(stage)
         elif stage.step not in WITH_COMMANDS:
-            self._unchecked[_subject(stage)] = f"before it, {NO_STATE}"
+            self._unchecked[_subject(stage.step)] = f"before it, {NO_STATE}"
         self._unchecked |= self._unanswered_parts(stage)
         if passing := sorted({each.name for each in self._comparison.passing_changes(stage)}):
             self._unchecked[f"the first answers after {STEP_NAMES[stage.step]}"] = (
@@ -229,13 +228,13 @@ class _Judgement:
             return None
         if cause is Cause.LATE_COMMAND:
             reason = f"{mismatch.name} changed once, which a late command with an unknown outcome can explain"
-            self._unchecked[_subject(mismatch.stage)] = reason
+            self._unchecked[_subject(mismatch.stage.step)] = reason
             return None
         guess = self._comparison.guess(mismatch)
         reason = guess.value if guess is not None else UNCLEAR if cause is Cause.UNCLEAR else UNTRIED
         if cause is Cause.ONCE:
-            reason = ONCE
-            self._once.append(mismatch)
+            reason, stage = ONCE, mismatch.stage
+            self._once.setdefault(stage.step.value, {})[mismatch.name] = round(stage.since_s(mismatch.left_round), 1)
         verb = "differed between the nodes" if mismatch.is_between_nodes else "changed"
         return f"{mismatch.name} {verb}, but {reason}; {_advice(mismatch, guess)}"
 
@@ -278,28 +277,14 @@ class _Judgement:
         by_query = agreeing_nodes(self._assessments, self._survived, settings)
         agreeing = [by_query.get(query, set()) for query in first if query.key != settings.unused]
         nodes = max(map(len, agreeing), default=0)
-        survived, unchecked = [each.step for each in self._survived], self._unseen_nodes(agreeing)
-        unchecked = self._unchecked | {what: why for what, why in unchecked.items() if what not in self._unchecked}
-        if any(restored := self._restored_nodes()):
-            del unchecked[_subject_of(SurvivalStep.SNAPSHOT)]
-            survived += [SurvivalStep.SNAPSHOT_RESTART] if all(restored) else []
         return {
             "queries": len(agreeing),
             "nodes": nodes,
             "on_these_nodes": sum(len(each) == nodes for each in agreeing),
-            "survived": list(dict.fromkeys(step.value for step in survived)),
+            "survived": list(dict.fromkeys(each.step.value for each in self._survived)),
             "ignored": ignored,
-            "unchecked": unchecked,
-            **({CHANGED_ONCE: self._changed_once()} if self._once else {}),
-        }
-
-    def _changed_once(self) -> dict[str, Any]:
-        steps = sorted({each.stage.step for each in self._once})
-        return {
-            "fields": {
-                step.value: sorted({each.name for each in self._once if each.stage.step is step}) for step in steps
-            },
-            "window_s": round(max(each.stage.since_s(each.left_round) for each in self._once), 1),
+            "unchecked": self._unchecked | self._unseen_nodes(agreeing) | self._unchecked,
+            **({CHANGED_ONCE: self._once} if self._once else {}),
         }
 
     def _unseen_nodes(self, agreeing: Sequence[set[str]]) -> dict[str, str]:
@@ -315,21 +300,8 @@ class _Judgement:
             return {"that the nodes agree": "only one node answered a local query" if has_local else NO_SECOND_LEADER}
         return {} if has_local else {f"the state of {node}": NOT_LED for node in sorted(asked.difference(*agreeing))}
 
-    def _restored_nodes(self) -> list[bool]:
-        """If capsize could take no snapshot, return for each node whether it restarted from its own snapshot."""
-        restart = next((each for each in self._survived if each.step is SurvivalStep.RESTART), None)
-        has_snapshot = any(each.step is SurvivalStep.SNAPSHOT for each in self._seen.stages)
-        if restart is None or has_snapshot or _subject_of(SurvivalStep.SNAPSHOT) not in self._unchecked:
-            return []
-        restored = nodes_with_snapshot(Timeline.of(self._history), restart.time_ns)
-        return [node in restored for node in restart.facts.texts("nodes")]
 
-
-def _subject(stage: Stage) -> str:
-    return _subject_of(stage.step)
-
-
-def _subject_of(step: SurvivalStep) -> str:
+def _subject(step: SurvivalStep) -> str:
     return f"the state after {STEP_NAMES[step]}"
 
 

@@ -50,8 +50,6 @@ class FaultFacts:
     """Another number of nodes may be a majority meanwhile."""
     rolls_back_to: Literal["backup", "survivor"] | None = None
     """A new cluster goes on from this earlier state. The survivor is the first target."""
-    snapshots: bool = False
-    """It asks its targets for a snapshot."""
     transfers: bool = False
     """It asks the leader to hand over."""
     caveat: str | None = None
@@ -99,7 +97,7 @@ STEP_TABLE: Mapping[str, FaultFacts] = {"hold": _SLOW_DISK}
 _ROWS = {
     "kill kill-leader kill-all kill:long lose-quorum stop hand-over": _KILL,
     "crash-after-append crash-before-reply crash-in-write crash-point": _KILL,
-    "kill-after-snapshot": replace(_KILL, snapshots=True),
+    "kill-after-snapshot": _KILL,
     "crash-loop kill-again kill-in-order kill-catching-up rolling-restart": _KILL_IN_STEPS,
     "hand-over:late hand-over:lost": _KILL_IN_STEPS,
     "lead-after-restart": replace(_KILL_IN_STEPS, transfers=True),
@@ -144,7 +142,7 @@ _ROWS = {
     "recover-quorum": replace(_RECOVERY, rolls_back_to="survivor"),
     "restore": replace(_RECOVERY, rolls_back_to="backup"),
     "transfer-leader": FaultFacts("request", _NO_HARM, transfers=True),
-    "snapshot": FaultFacts("request", _NO_HARM, snapshots=True),
+    "snapshot": FaultFacts("request", _NO_HARM),
 }
 """Each row with the names of all faults that have it."""
 FAULT_TABLE: Mapping[str, FaultFacts] = {name: facts for names, facts in _ROWS.items() for name in names.split()}

@@ -85,7 +85,7 @@ class RecordedFault:
     plan: Mapping[str, Any] = field(default_factory=dict[str, Any])
     """The fault as the schedule has it."""
     declared_harm: frozenset[str] | None = None
-    """The key `does` of its lines. Old recordings lack it; ask `facts`."""
+    """The key `does` of its lines, which is optional; ask `facts`."""
     landed: bool | None = None
     """Whether a probe has seen the fault; None if none has run."""
     healed: bool | None = None

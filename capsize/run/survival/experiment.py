@@ -83,8 +83,8 @@ class SurvivalExperiment:
         replaced = [step for step, name in REPLACED_BY.items() if name in reached and self._workload.is_fully_modelled]
         observer.start(self._describe(), without=exempt)
         observer.ask_about([*self._unused[:1], *self._keys, *self._keys_of_scenarios()])
-        if once := self._plan.setup.changed_once:  # a task that is due at some age must not meet the same step again
-            self._waiter.sleep(2 * once["window_s"], "another time for the steps")
+        if windows_s := [seconds for fields in self._plan.setup.changed_once.values() for seconds in fields.values()]:
+            self._waiter.sleep(2 * max(windows_s), "later steps")  # a task must not meet the same one as last time
         try:
             facts: dict[str, Any] = {"by_scenarios": [step.value for step in replaced]} if replaced else {}
             facts |= {} if takes_steps else {WITHOUT_STEPS: True}
@@ -159,7 +159,7 @@ class SurvivalExperiment:
             unused=next(iter(self._unused), None),
             uncertain=thaw(list(dict.fromkeys(op.key for op in history if op.outcome == "info"))),
             upgraded=None if cluster.then is None else sorted(cluster.upgraded),
-            changed_before=self._plan.setup.changed_once.get("fields", {}),
+            changed_before=self._plan.setup.changed_once,
         )
 
     def _take(self, step: SurvivalStep, **facts: Any) -> Stage | None:
@@ -225,15 +225,15 @@ class SurvivalExperiment:
     def _proves_a_change(self) -> bool:
         """Run the experiments that the changes call for, until one of them is a bug for certain."""
         for most in (FIRST_CLONES, None):
-            if (untried := self._pending(Cause.UNTRIED)) and not self._is_decided():
+            if untried := self._pending(Cause.UNTRIED):
                 self._control(untried, most)
             for step in dict.fromkeys(change.stage.step for change in self._pending(Cause.NEEDS_REPEAT)):
                 if not self._is_decided():
                     self._repeat(step)
             for _ in range(int(PERIODIC_S / SETTLE_S)):  # an old clone could meet a timer that the original did not
-                if (repeated := self._pending(Cause.NEEDS_NEW_CLONE)) and not self._is_decided():
+                if repeated := self._pending(Cause.NEEDS_NEW_CLONE):
                     self._control(repeated, FIRST_CLONES)
-            if (still := self._pending(Cause.NEEDS_SECOND_CONTROL)) and not self._is_decided():
+            if still := self._pending(Cause.NEEDS_SECOND_CONTROL):
                 self._control_again(still)
         return self._is_decided()
 
@@ -242,10 +242,10 @@ class SurvivalExperiment:
         return {change: causes.of(change) for change in self._changes}
 
     def _pending(self, cause: Cause) -> list[Mismatch]:
-        return [change for change, its_cause in self._causes().items() if its_cause is cause]
+        return [] if self._is_decided() else [change for change, its in self._causes().items() if its is cause]
 
     def _is_decided(self) -> bool:
-        return self._observer.is_over or bool(self._pending(Cause.STEP))
+        return self._observer.is_over or Cause.STEP in self._causes().values()
 
     def _control(self, changes: Sequence[Mismatch], most: int | None) -> None:
         clones = self._commands.build_clones(changes, most)

@@ -164,21 +164,6 @@ def test_what_a_stage_could_not_compare_is_named(answers, more, unchecked):
     assert list(verdict_of(load(answers, **more), NO_SNAPSHOT).figures["unchecked"])[1:] == unchecked
 
 
-def polls_with_snapshots(*nodes):
-    leading = ("status", {"node": "n1", "role": "leader", "applied_index": 4, "commit_index": 4, "call_ns": 900})
-    return [leading, *(("status", {"node": node, "role": "follower", "base_index": 7}) for node in nodes)]
-
-
-@pytest.mark.parametrize(
-    ("nodes", "is_unchecked", "is_survived"), [((), True, False), (NODES[:1], False, False), (NODES, False, True)]
-)
-def test_a_restart_from_the_nodes_own_snapshots_is_a_check_of_them(nodes, is_unchecked, is_survived):
-    restart = lasting("restart", 0, {0: 5}, nodes=NODES)
-    figures = verdict_of(START, load({0: 5}), restart, NO_SNAPSHOT, lines=polls_with_snapshots(*nodes)).figures
-    assert ("the state after a snapshot" in figures["unchecked"]) is is_unchecked
-    assert ("snapshot-restart" in figures["survived"]) is is_survived
-
-
 @pytest.mark.parametrize(
     "steps",
     [
@@ -310,7 +295,7 @@ def test_the_anomaly_names_the_nodes_that_were_upgraded_earlier(name, is_named):
 def test_changes_without_a_clone_count_with_a_proved_one_of_their_field():
     old, new = ({0: {"x": x}, 1: {"x": x + 10}, 2: {"y": x}} for x in (5, 6))
     steps = load(old), lasting("restart", 5, new), clone({"x": 5}, {"x": 5})
-    (anomaly,) = verdict_of(*steps, changed_before={"restart": ["get.x"]}).anomalies
+    (anomaly,) = verdict_of(*steps, changed_before={"restart": {"get.x": 5.0}}).anomalies
     assert ("In 2 of 3 answers: get.x." in anomaly.because, "watched for 70 s" in anomaly.because[1]) == (True, True)
 
 

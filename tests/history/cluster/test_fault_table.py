@@ -29,7 +29,6 @@ def test_the_rows_agree_with_what_the_faults_need():
         facts = FAULT_TABLE[name]
         assert (facts.layer == "clock") == ("clock" in kind.needs), name
         assert facts.transfers == ("transfer_leadership" in kind.hooks), name
-        assert facts.snapshots == ("snapshot" in kind.hooks), name
         assert not facts.loses_unsynced or "power" in kind.needs, name
         assert not facts.kills or facts.may("restarts"), name
 
