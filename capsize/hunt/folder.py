@@ -171,7 +171,7 @@ def _locked(folder: Path) -> Generator[None, None, None]:
 
 def choose_folder(root: Path, name: str, asked: Mapping[str, Any], seconds: float, runs: int | None) -> Path:
     """Return the folder of the unfinished hunt with the same options, or of a new one. Skips hunts that are running."""
-    asked = _comparable(asked)
+    asked = json.loads(masked(json.dumps(asked, ensure_ascii=False, default=str)))  # as it is stored
     for number in range(1, 1000):
         folder = root / (name if number == 1 else f"{name}-{number}")
         if not (folder / HUNT).exists():
@@ -182,18 +182,9 @@ def choose_folder(root: Path, name: str, asked: Mapping[str, Any], seconds: floa
         owner = ProcessIdentity.parse(str(stored.get("owner", "")))
         busy = owner is not None and owner.alive()
         ended = stored["seconds"] >= seconds or (runs is not None and stored["runs"] >= runs)
-        if stored.get("version") == VERSION and _comparable(stored["asked"]) == asked and not busy and not ended:
+        if stored.get("version") == VERSION and stored["asked"] == asked and not busy and not ended:
             return folder
     raise StoreError(f"{root}: there are already a thousand hunts named {name}; choose another --name")
-
-
-def _comparable(asked: Any) -> Any:
-    """Return the options of a hunt without credentials, which are not stored."""
-    if isinstance(asked, Mapping):
-        return {name: _comparable(value) for name, value in asked.items()}
-    if isinstance(asked, list | tuple):
-        return list(map(_comparable, asked))
-    return masked(asked) if isinstance(asked, str) else asked
 
 
 def _as_lines(results: Mapping[int, TrialResult]) -> str:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import re
 import shlex
 import sys
@@ -180,8 +181,8 @@ def hunt(
 
 def _short_name(system: str, core: str | None, *, simulated: bool) -> str:
     """Return a name for the hunt's folder. For a TOML file, use the name in it: most files are called system.toml."""
-    if core:
-        return f"core-{Path(shlex.split(core)[-1]).stem}"
+    if core and (words := [Path(word) for word in shlex.split(core)]):  # any other argument may be a secret
+        return f"core-{next(filter(os.path.isfile, reversed(words)), words[0]).stem}"
     if simulated:
         return SIMULATOR
     if system.lower().endswith(".toml"):

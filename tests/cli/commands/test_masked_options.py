@@ -9,6 +9,7 @@ import pytest
 
 from capsize import credentials
 from capsize.cli import invoke
+from capsize.cli.commands.hunt import _short_name
 from capsize.config import RunConfig, parse_options
 from capsize.errors import UsageError
 from capsize.finding.file import Finding
@@ -82,6 +83,11 @@ def test_a_hunt_continues_and_keeps_its_finding(capsize):
     findings = [json.loads(path.read_text()) for path in Path("store/h/findings").glob("*/finding.json")]
     assert findings
     assert [finding["name"] for finding in findings if finding["gone"]] == []
+
+
+def test_a_hunt_is_named_after_the_file_of_its_driver_and_no_other_argument():
+    assert _short_name("raft", f"python3 {__file__} --token PLANTED", simulated=True) == "core-test_masked_options"
+    assert _short_name("raft", "my-driver --token PLANTED", simulated=True) == "core-my-driver"
 
 
 def test_a_hunt_continues_although_its_credentials_are_not_stored(tmp_path, forget_secrets):
