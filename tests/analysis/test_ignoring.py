@@ -58,3 +58,10 @@ def test_broken_liveness_has_the_name_that_hunts_give_it() -> None:
 def test_a_hunt_knows_the_same_names() -> None:
     result = TrialResult(Trial(1, {}, Schedule((), 1)), False, ("stale-read",), aliases=names_of(KNOWN))
     assert (result.first_of(["other", "old-reads"]), result.first_of(["other"])) == ("old-reads", None)
+
+
+@pytest.mark.parametrize(("checker", "code"), [("health", 0), ("objects", 2)])
+def test_an_ignored_bug_excuses_only_the_doubts_that_follow_from_it(checker: str, code: int) -> None:
+    doubt = Verdict(checker, {Axis.COVERAGE: Finding("unknown", ("it proved too little",))})
+    found = Verdict("found", {Axis.SAFETY: Finding(False)}, (KNOWN,))
+    assert Ignored.of(merge("run", [doubt, found]), ["old-reads"], excused={"health"}).exit_code == code

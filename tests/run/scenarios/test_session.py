@@ -61,6 +61,7 @@ def test_members_and_learners_come_and_go_also_by_a_direct_call_of_a_hook(tmp_pa
 def test_a_member_that_is_down_is_removed_and_a_learner_restarts(tmp_path, wipe):
     body = f"""
         objects, node = session.objects(2).fill(), session.follower()
+        assert node in session.followers()
         with session.nemesis("kill", on=node):
             session.remove_member(node, wipe={wipe})
             assert objects.change() and node not in session.voters()
