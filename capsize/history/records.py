@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from dataclasses import fields, is_dataclass
+from dataclasses import fields
 from functools import cache
 from types import NoneType, UnionType
 from typing import Annotated, Any, Self, Union, get_args, get_origin, get_type_hints
@@ -64,16 +64,17 @@ def _write(value: Any) -> Any:
 
 
 def _read(hint: Any, value: Any) -> Any:
-    kind, parts = get_origin(hint) or hint, get_args(hint)
+    kind: Any = get_origin(hint) or hint
+    parts = get_args(hint)
     if kind in (Union, UnionType):  # only with None, for which an empty text may stand
         return None if value in (None, "") else _read(next(part for part in parts if part is not NoneType), value)
     if kind is Any or isinstance(value, SCALARS.get(kind, ())):
         return value
     if hasattr(kind, "from_json"):
         return kind.from_json(value)
-    if is_dataclass(kind) and isinstance(kind, type):
+    if hasattr(kind, "__dataclass_fields__"):
         return kind(**read_fields(kind, value))
-    if issubclass(kind, Mapping):
+    if hasattr(kind, "items"):
         items = {key: _read(int if kind is Counter else (*parts, Any, Any)[1], item) for key, item in value.items()}
         return items if kind is Mapping else kind(items)
     if kind in SCALARS or not isinstance(value, list | tuple):

@@ -147,7 +147,8 @@ class _Supply:
             if not self._interruption.by:
                 self._waiting |= dict.fromkeys(job.positions)
         else:
-            results = dict(zip(job.positions, result if isinstance(job.given, list) else [result], strict=True))
+            group: list[TrialResult] = [result] if isinstance(result, TrialResult) else result
+            results = dict(zip(job.positions, group, strict=True))
             hunt.record({position: each for position, each in results.items() if not each.exact})
             self._waiting |= {position: each if each.exact else None for position, each in results.items()}
         if any(may_have_shared(new.run(new.first), len(self._started_s) + 1) for new in hunt.findings[known:]):

@@ -120,12 +120,12 @@ def test_a_second_shrink_continues_and_loses_nothing(path):
     assert path.read_text() == text
 
 
-def hunt_with(source, seconds=600):
+def hunt_with(source, seconds=600, runs=6):
     """Start a hunt, or continue it without any further run."""
     close_drivers()
     Path("primary.py").write_text(source)
     hunt = Hunt(Path("hunt"), simulated_testbed(DRIVER, faults=[], nodes=1, operations=40), seed=1, asked={})
-    run_hunt(hunt, Limits(seconds, runs=6))
+    run_hunt(hunt, Limits(seconds, runs=runs))
     return hunt
 
 
@@ -143,7 +143,7 @@ def test_a_continued_hunt_is_unknown_until_fresh_seeds_confirm_the_fix(path):
 
 
 def test_a_hunt_measures_the_rate_of_its_simulated_finding(path):
-    hunt = hunt_with(BROKEN)
+    hunt = hunt_with(BROKEN, runs=50)  # it measures between its groups of runs
     finding = read_finding(hunt.findings[0].folder)
     assert finding.tally.came_back >= 8
     assert finding.reproducer.unshrunk.name == hunt.findings[0].first.trial.name
