@@ -6,7 +6,7 @@ After each step, capsize asks every node all queries, in several rounds. A step 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import asdict, dataclass, field, replace
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import Any
 
@@ -93,13 +93,9 @@ class Settings:
             rules[f] = replace(rule, has_body=rule.has_body and rules.get(f, QueryRule()).has_body)
         return replace(self, rules=rules)
 
-    def to_json(self) -> dict[str, Any]:
-        """Return the value of the line."""
-        return asdict(self)
-
     @classmethod
     def from_json(cls, stored: JsonObject) -> Settings:
-        """Return the settings in a line."""
+        """Return the settings that `dataclasses.asdict` wrote."""
         rules = {f: QueryRule.from_json(stored.child("rules").child(f)) for f in stored.child("rules")}
         return cls(
             settle_s=stored["settle_s"],

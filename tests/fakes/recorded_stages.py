@@ -1,6 +1,6 @@
 """Constructed stages of an idle cluster, as the lines of a history."""
 
-from dataclasses import replace
+from dataclasses import asdict, replace
 
 from capsize.checker.survival.comparison import Comparison
 from capsize.checker.survival.observations import Observations
@@ -52,7 +52,7 @@ def lasting(name, seconds, answers, applied=9, *, status=None, **facts):
 def history_of(*steps, lines=(), end="done", operations=(), **settings):
     """The rounds of each step count their seconds from it. The `operations` come first."""
     settings = Settings(SETTLE_S, CATCH_UP_S, **{"rules": RULES, **settings})
-    timed, now_ns, previous = [(1000, *line) for line in (*lines, (SETTINGS, settings.to_json()))], 1000, {}
+    timed, now_ns, previous = [(1000, *line) for line in (*lines, (SETTINGS, asdict(settings)))], 1000, {}
     for facts, rounds in steps:
         began_ns = now_ns = now_ns + 10**9
         timed.append((now_ns, STEP, facts))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator
-from dataclasses import replace
+from dataclasses import asdict, replace
 from typing import Any
 
 from capsize.checker.cluster.trouble import trouble_after_heal
@@ -98,7 +98,7 @@ class Observer:
         """Record the settings. The nodes in `without` are not asked."""
         self._asker.nodes = [node for node in self._asker.nodes if node not in without]
         self._earlier_crashes = self._crashes()
-        self._recorder.nemesis(SETTINGS, settings.to_json())
+        self._recorder.nemesis(SETTINGS, asdict(settings))
         self._seen = Observations(settings, self._empty)
         make_model = self._plan.workload.model
         if make_model is not None and isinstance(model := make_model(), SpecModel):
