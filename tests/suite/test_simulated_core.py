@@ -58,6 +58,15 @@ def test_a_lost_write_is_shrunk_to_one_fault_and_few_requests(testbed: Simulated
 
 
 @pytest.mark.slow
+def test_a_run_that_breaks_only_an_invariant_ends_soon_after_the_violation() -> None:
+    raft = simulated_testbed("raft", fixed={"mutant": "disk.ack_before_fsync"}, nodes=3, faults=[], operations=30)
+    trial = raft.generate(11)
+    small = raft.shrink(trial, "I14")
+    assert small is not None
+    assert small.trial.options["time_limit_s"] < 2 < trial.options["time_limit_s"]
+
+
+@pytest.mark.slow
 def test_a_shrunk_trial_has_every_setting_that_the_driver_named() -> None:
     named = simulated_testbed(PROGRAM, fixed={"mistake": "no-sync"}, nodes=3, faults=["power-loss"])
     named = replace(named, hello=replace(named.hello, settings={**named.hello.settings, "idle": ["first", "second"]}))

@@ -433,5 +433,6 @@ def _evidence(verdict: Verdict, alike: Collection[str]) -> tuple[frozenset[str],
     for anomaly in verdict.anomalies:
         if not set(alike).isdisjoint(anomaly_names(Verdict("", {}, (anomaly,)))):
             times = [op.return_ns if op.return_ns is not None else op.call_ns for op in anomaly.operations]
+            times = times or [event["mono"] for event in anomaly.events if "mono" in event]
             return frozenset(str(op.key) for op in anomaly.operations), max(times) / 1e9 if times else None
     return frozenset(), None
