@@ -8,7 +8,9 @@ from __future__ import annotations
 
 import random
 from array import array
+from bisect import bisect_left, bisect_right, insort
 from collections import deque
+from itertools import compress
 from typing import Any
 
 Batch = dict[str, Any]
@@ -30,8 +32,12 @@ class Disk:
         """What survives for certain."""
         self._pending: deque[Batch | str] = deque()
         """Batches that no sync has reached. A string orders them: see `order`."""
-        self._loose: list[Batch] = []
-        """Batches that a sync has passed without making them durable, because it was for other keys."""
+        self._loose: dict[int, Batch] = {}
+        """Batches that a sync has passed without making them durable, because it was for other keys; by number."""
+        self._loose_keys: list[tuple[str, int]] = []
+        """Their keys and numbers, sorted, so that files that are never synced do not slow down other syncs."""
+        self._indexed = 0
+        """The last number that `_loose_keys` covers."""
         self.written = self.synced = 0
         """Numbers of the last item in `_pending`, and of the last one that a sync has reached."""
         self.range_ms: tuple[float, float] | None = None
@@ -59,7 +65,7 @@ class Disk:
     def write(self, batch: Batch) -> None:
         """Write a batch; it is not durable yet."""
         if len(batch) == 2 and None in batch.values():
-            self.moves.append((batch, [*self._loose, *self._pending]))
+            self.moves.append((batch, [*self._loose.values(), *self._pending]))
         self._pending.append(batch)
         self.written += 1
 
@@ -84,22 +90,25 @@ class Disk:
             if isinstance(item, str):
                 self._settle(item)
             else:
-                loose.append(item)
+                loose[self.synced] = item
 
     def _settle(self, prefix: str) -> None:
         """Make what was executed durable, for keys with this prefix."""
+        keys = self._loose_keys
         if not prefix:
-            for batch in self._loose:
+            for batch in self._loose.values():
                 self._keep(batch)
             self._loose.clear()
+            keys.clear()
             return
-        stay: list[Batch] = []
-        for batch in self._loose:
-            if not any(key.startswith(prefix) for key in batch):
-                stay.append(batch)
-            else:
-                self._keep(batch)
-        self._loose[:] = stay
+        for number in range(self._indexed + 1, self.synced + 1):
+            for key in self._loose.get(number, ()):
+                insort(keys, (key, number))
+        self._indexed, first = self.synced, bisect_left(keys, (prefix,))
+        last = bisect_right(keys, prefix, key=lambda entry: entry[0][: len(prefix)])
+        for number in sorted([number for _, number in keys[first:last]]):
+            self._keep(self._loose.pop(number, {}))  # another key of the batch may have settled it
+        del keys[first:last]
 
     def end(self) -> None:
         """Keep what a killed process has written. What still waited for its turn may not be written."""
@@ -119,8 +128,8 @@ class Disk:
             rng, count = random.Random(f"{self._seed} {self.losses}"), len(self._loose)
             kept = [rng.random() < 0.5 for _ in range(count)] if reordered else [True] * rng.randint(0, count)
             kept += [False] * (count - len(kept))
-            self.lost = [batch for batch, stays in zip(self._loose, kept, strict=True) if not stays]
-            self._loose = [batch for batch, stays in zip(self._loose, kept, strict=True) if stays]
+            self.lost = [batch for batch, stays in zip(self._loose.values(), kept, strict=True) if not stays]
+            self._loose = dict(compress(self._loose.items(), kept))
             self._settle("")
         self._drop()
         self.losses += 1
@@ -133,9 +142,10 @@ class Disk:
         )
 
     def _drop(self) -> None:
-        self.lost += [*self._loose, *(item for item in self._pending if isinstance(item, dict))]
+        self.lost += [*self._loose.values(), *(item for item in self._pending if isinstance(item, dict))]
         self._pending.clear()
         self._loose.clear()
+        self._loose_keys.clear()
         self.synced = self.written
 
     def _keep(self, batch: Batch) -> None:
