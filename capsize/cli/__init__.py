@@ -23,6 +23,7 @@ COULD_NOT_RUN = 255
 def main(argv: Sequence[str] | None = None) -> None:
     """Run one command line and exit with its code. Without `argv`, run that of this process and end the process."""
     gc.set_threshold(100_000, 20, 20)  # imports make many objects that stay: the usual 700 costs a tenth of the start
+    os.environ.setdefault("OPENBLAS_THREAD_TIMEOUT", "4")  # else numpy's import leaves a thread spinning on each core
     code = COULD_NOT_RUN
     arguments = list(sys.argv[1:] if argv is None else argv) or ["--help"]
     try:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 import shlex
 import sys
 import threading
@@ -26,8 +25,6 @@ PROGRESS_EVERY_S = 5.0
 
 def check_and_print(paths: Sequence[Path], *, as_json: bool, quiet: bool, **options: Any) -> int:
     """Check with the options of the API's `check`, print the results, and return the exit code."""
-    if not options.get("checker"):  # numpy's library for matrices starts threads that spin; capsize has no matrices
-        os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
     result = check(*paths, listener=CheckOutput(as_json=as_json, quiet=quiet), **options)
     if as_json:
         print(json.dumps(result.to_json()))
