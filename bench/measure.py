@@ -3,6 +3,7 @@
     python bench/measure.py check          `capsize check` beside Porcupine, whole processes, on generated histories
                                            and on recorded ones of etcd, most of which are invalid
     python bench/measure.py check --all    the whole suite of 104 histories
+    python bench/measure.py commands       each command and API function on a small and a large input, without clusters
     python bench/measure.py transactions   the same command on generated list-append transactions
     python bench/measure.py logs           a million rows of a log: as a table, and through a function of --read
     python bench/measure.py simulator      complete runs of the reference Raft a minute, in virtual time
@@ -38,6 +39,7 @@ import tempfile
 import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
+from contextlib import chdir
 from dataclasses import dataclass
 from functools import partial
 from importlib import import_module
@@ -303,6 +305,92 @@ def logs(folder: Path, *, count: int = 1_000_000) -> int:
         row(name, plain.text, read.text, loop.text, f"{read.cpu_s / loop.cpu_s:.2f}")
         path.unlink()
     return int(wrong)
+
+
+# -- commands ------------------------------------------------------------------------------------------------------
+SERVE_LIST = """
+import http.client, subprocess, sys, urllib.parse
+with subprocess.Popen([sys.executable, "-m", "capsize", "serve", "--port", "0"], stdout=subprocess.PIPE) as server:
+    try:
+        url = urllib.parse.urlsplit(server.stdout.readline().decode().strip())
+        connection = http.client.HTTPConnection(url.netloc, timeout=60)
+        connection.request("GET", "/?" + url.query)
+        assert connection.getresponse().status == 200
+    finally:
+        server.terminate()
+"""
+SIMULATE = "simulate --seed 11 --nodes 3 --workers 1"
+COMMANDS = (
+    f"{SIMULATE} --operations {{operations}} --mutant disk.ack_before_fsync --runs 2 --store simulated",
+    "list runs",
+    "serve",
+    f"{SIMULATE} --runs {{runs}}",
+    "check log.csv",
+    "check log.csv --report log.html",
+    "check logs",
+    "check simulated/latest --write",
+    "trace simulated/latest",
+    "shrink simulated/latest --out finding.json --workers 1",
+    "replay finding.json --workers 1",
+    "hunt --core raft --seed 11 --workers 1 --runs {runs}",
+    "mutants --only read.follower_local --script figure-7 --workers 1 --runs {runs}",
+    "init project",
+    "init --reader log.csv",
+    "api.check('log.csv')",
+    "api.check('logs')",
+    "api.open_run('simulated/latest').operations()",
+    "api.replay('finding.json', workers=1)",
+    "api.simulate(seed=11, nodes=3, workers=1, runs={runs})",
+)
+SIZES = (
+    {"operations": 100, "runs": 1, "rows": 100, "files": 2, "tests": 20},
+    {"operations": 3_000, "runs": 10, "rows": 100_000, "files": 200, "tests": 2_000},
+)
+HELPS = ("run", "campaign", "doctor", "bisect", "cleanup")
+STARTS = ("--help", "list", "list scenarios", "api.run", *(f"{name} --help" for name in HELPS))
+
+
+def write_store(store: Path, test: Path, tests: int) -> None:
+    """Write runs of 20 tests, each a copy of the folder `test`."""
+    from capsize.history.suite_record import Result, ResultRow, SuiteRecord
+
+    for seed in range(tests // 20):
+        name = f"20260101T000000Z-s{seed}"
+        rows = tuple(ResultRow(f"t{n}", Result.PASSED, tries=1, folder=f"register/{name}-t{n}") for n in range(20))
+        for each in rows:
+            shutil.copytree(test, store / str(each.folder), copy_function=os.link)
+        SuiteRecord(name, "raft", "register", seed, "capsize run", "", "", tests=rows, exit_code=0).write(store)
+
+
+def command_cost(python: str, line: str) -> str:
+    """Return the processor time of a command, or of a call of the API, as a table shows it."""
+    program = SERVE_LIST if line == "serve" else f"from capsize import api; {line}" if line.startswith("api.") else None
+    cost = cost_of([python, *(["-c", program] if program else ["-m", "capsize", *line.split()])], rounds=1)
+    return cost.text if cost.exit_code in ((0,) if program else (0, 1, 2)) else f"exit {cost.exit_code}"
+
+
+def commands(folder: Path, python: str) -> int:
+    """Time what users call; return 1 if a call failed. Later commands use what earlier ones have stored."""
+    for number, size in enumerate(SIZES):
+        (logs := folder / str(number) / "logs").mkdir(parents=True)
+        write_log(logs.with_name("log.csv"), size["rows"])
+        for file in range(size["files"]):
+            write_log(logs / f"history-{file}.csv", 100 + file)
+            shutil.copytree(HERE.parent / "raft" / "runtime", logs.with_name("project") / f"part{file}")
+    head("", *(", ".join(f"{name} {count:,}" for name, count in size.items()) for size in SIZES))
+    cells: list[str] = []
+    for line in COMMANDS:
+        for number, size in enumerate(SIZES):
+            with chdir(folder / str(number)):
+                if line == "list runs":
+                    write_store(Path("store"), folder / "0" / "simulated" / "latest", size["tests"])
+                cells.append(command_cost(python, line.format_map(size)))
+        row(f"`{line}`", *cells[-len(SIZES) :])
+    with chdir(folder):
+        for line in STARTS:
+            cells.append(command_cost(python, line))
+            row(f"`{line}`", cells[-1], "")
+    return int(any(cell.startswith("exit") for cell in cells))
 
 
 # -- simulator -----------------------------------------------------------------------------------------------------
@@ -695,7 +783,7 @@ def main() -> int:
     """Measure one part; return 1 if it showed a wrong verdict."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument(
-        "part", choices=["check", "core", "full-speed", "versions", "events", "duration", "causes", *PARTS]
+        "part", choices=["check", "commands", "core", "full-speed", "versions", "events", "duration", "causes", *PARTS]
     )
     parser.add_argument("--all", action="store_true", help="check: all 104 histories of the suite")
     parser.add_argument(
@@ -704,7 +792,7 @@ def main() -> int:
     parser.add_argument(
         "--against",
         metavar="PYTHON",
-        help="full-speed, versions, events, duration: the Python of another capsize",
+        help="the Python of another capsize: to compare with, or for `commands` to measure instead",
     )
     parser.add_argument(
         "--runs", metavar="FOLDER", type=Path, nargs="+", help="causes: stored runs, instead of new ones"
@@ -725,6 +813,8 @@ def measure_part(asked: argparse.Namespace) -> int:
     with tempfile.TemporaryDirectory(prefix="capsize-measure-") as folder:
         if asked.part == "check":
             return check(Path(folder), everything=asked.all)
+        if asked.part == "commands":
+            return commands(Path(folder), str(Path(asked.against or sys.executable).absolute()))
         if asked.part == "full-speed":
             return full_speed(Path(folder), asked.against)
         if asked.part == "causes":
