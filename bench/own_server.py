@@ -76,22 +76,22 @@ def copy_without(server: str, keys: Sequence[str], folder: Path) -> Path:
 
 
 class Figures:
-    """The recorded runs, one JSON object a line."""
+    """The recorded runs, one JSON object a line. The adapter's `option` switches a bug on."""
 
-    def __init__(self, path: Path, store: Path, python: str = sys.executable) -> None:
-        self.path, self.store, self.python = path, store, python
+    def __init__(self, path: Path, store: Path, python: str = sys.executable, option: str = "bug") -> None:
+        self.path, self.store, self.python, self.option = path, store, python, option
         self.runs: list[dict[str, Any]] = list(map(json.loads, path.read_text().splitlines())) if path.exists() else []
 
     def of(self, config: RunConfig) -> dict[str, Any] | None:
         """Return the record of a run; None if it was not made."""
-        wanted = config.options["bug"], config.faults[0], config.seed
+        wanted = config.options[self.option], config.faults[0], config.seed
         return next((run for run in self.runs if (run["bug"], run["faults"], run["seed"]) == wanted), None)
 
     def make(self, config: RunConfig) -> dict[str, Any]:
         """Return the record of a run, after making it if necessary."""
         if known := self.of(config):
             return known
-        bug = config.options["bug"]
+        bug = config.options[self.option]
         with OtherLoad() as others:
             began = time.monotonic()
             try:
