@@ -8,11 +8,10 @@ from __future__ import annotations
 import re
 import shlex
 from collections.abc import Iterator, Sequence, Set
-from itertools import islice
 from typing import Any
 
 from capsize.errors import HistoryError
-from capsize.history.columns import History
+from capsize.history.columns import OK, History
 from capsize.history.formats.mapping.options import FieldPath, blank, open_word
 
 WRITES = frozenset({"write", "put", "enqueue", "cas", "w"})
@@ -55,8 +54,10 @@ def _written_and_read(history: History) -> tuple[list[Any], list[Any]]:
     """Return the written values and the answers of reads that are not empty."""
     written: list[Any] = []
     answers: list[Any] = []
-    for op in islice(history, MOST):
-        for f, asked, answer in _parts(op.f, op.value, op.result if op.outcome == "ok" else None):
+    columns, table = history.columns, history.table
+    cells = (column[:MOST].tolist() for column in (columns.f, columns.value, columns.result, columns.outcome))
+    for word, value, result, outcome in zip(*cells, strict=True):
+        for f, asked, answer in _parts(history.words[word], table[value], table[result] if outcome == OK else None):
             if f == "append":  # reads return lists of what was appended
                 return [], []
             if f in READS and answer not in (None, ()):
