@@ -38,7 +38,7 @@ UNCOMPILED_FACTOR = 100
 """A history this many times longer than the shortest one worth loading machine code for is worth compiling at once."""
 AT_ONCE_FACTOR = 8
 """A history this many times shorter is worth loading machine code that needs no llvmlite."""
-LOAD_AFTER_S = 0.03
+LOAD_AFTER_S = 0.05
 """Many short searches add up. After this much processor time in plain Python, loading machine code has paid."""
 
 
@@ -49,8 +49,6 @@ class Kernel:
     engine fails.
     """
 
-    _plain_s = 0.0  # of all kernels together: most of the cost of loading is paid once
-
     def __init__(self, function: Callable[..., Any], helpers: tuple[str, ...] = ()) -> None:
         self.function = function
         self.helpers = helpers
@@ -58,6 +56,7 @@ class Kernel:
         self._preferred = False
         self._wanted = False
         self._waits = True
+        self._plain_s = 0.0
 
     @property
     def is_compiled(self) -> bool:
@@ -108,7 +107,7 @@ class Kernel:
         for array, values in zip(machine_code.flattened(arguments), machine_code.flattened(lists), strict=True):
             if isinstance(array, np.ndarray) and array.flags.writeable:
                 array[...] = values
-        Kernel._plain_s += time.thread_time() - began_s
+        self._plain_s += time.thread_time() - began_s
         return answer
 
     def has_run_long(self) -> bool:

@@ -178,12 +178,11 @@ def test_a_long_history_gets_its_verdict_without_numba(tmp_path: Path, read: int
 @pytest.mark.parametrize("stored", ["", "plain"])
 def test_short_calls_add_up_until_machine_code_is_loaded_or_wanted(monkeypatch, stored):
     monkeypatch.delenv("CAPSIZE_COMPILE", raising=False)
-    clock = SimpleNamespace(thread_time=iter([0, 0.02, 1, 1.02]).__next__)
+    clock = SimpleNamespace(thread_time=iter([0, 0.03, 1, 1.03]).__next__)
     monkeypatch.setattr("capsize.checker.linearizability.jit.compiled.time", clock)
-    monkeypatch.setattr(Kernel, "_plain_s", 0.0)
     kernel = Kernel(abs)
     kernel._stored_kind = stored
-    Kernel(abs)(False, -1)
+    kernel(False, -1)
     assert not kernel.has_run_long()
     kernel(False, -1)
     assert (kernel.has_run_long(), kernel._wanted) == (bool(stored), not stored)
