@@ -146,21 +146,7 @@ def with_transitions(
     shown: list[Operation] = []
     for op, transition in zip(operations, transitions, strict=True):
         number = numbers.setdefault(transition, len(numbers))
-        shown.append(
-            Operation(
-                op.process,
-                "transition",
-                None,
-                number,
-                op.call_ns,
-                op.return_ns,
-                op.outcome,
-                None,
-                op.call,
-                op.ret,
-                op.node,
-            )
-        )
+        shown.append(replace(op, f="transition", key=None, value=number, result=None, meta={}, error=None))
     return shown, Registers(numbers, initial, known=known)
 
 
