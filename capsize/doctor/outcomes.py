@@ -109,8 +109,8 @@ def _cas_of_an_absent_key(cluster: ExaminedCluster) -> Iterator[CheckResult]:
         problem = f"returned {created!r}"
     yield note(
         "answers",
-        f"cas of an absent key with the old value null {problem}; it must create the key, or workloads such as lock "
-        "can write nothing",
+        f"cas of an absent key with the old value null {problem}; a default run works, but workloads such as lock "
+        "need it to create the key",
     )
 
 

@@ -66,7 +66,7 @@ def _remark(result: ScenarioResult) -> str:
     elif result.reason is not None:
         parts.append(result.reason)
     if result.crash_points:
-        parts.append(f"crashed at {len(result.crashed_at)} of {count(len(result.crash_points), 'crash point')}")
+        parts.append(f"tried {len(result.crashed_at)} of {count(len(result.crash_points), 'crash point')}")
     return "; ".join(visible(part, MAX_REASON) for part in parts)
 
 

@@ -133,7 +133,7 @@ def _result_of(test: PlannedTest, finished: Finished, ignore: Sequence[str]) -> 
         return Played(Result.PASSED, ", ".join(str(each.name) for each in scenarios if each.is_reached) or None)
     if scenario.outcome == Outcome.WITHOUT_EVIDENCE:
         return Played(Result.PLAYED, describe_lack(scenario.lacks), scenario=scenario)
-    points = f"crashed at {len(scenario.crashed_at)} of {count(len(scenario.crash_points), 'crash point')}"
+    points = f"tried {len(scenario.crashed_at)} of {count(len(scenario.crash_points), 'crash point')}"
     return Played(Result.PASSED, points if scenario.crash_points else None, scenario=scenario)
 
 

@@ -286,7 +286,7 @@ def test_a_cas_that_cannot_create_a_key_gets_a_note(creates: bool) -> None:
         lambda: guard(Updating()), lambda label: LocalBackend(label, disk="plain"), nodes=1, only=["answers"]
     )
     assert bad(found) == {}
-    assert ("must create the key" in repr(found)) is not creates
+    assert ("need it to create the key" in repr(found)) is not creates
 
 
 def test_faults_that_need_a_hook_which_is_not_written_are_refused_with_its_name() -> None:

@@ -48,7 +48,7 @@ def test_each_scenario_has_one_line():
     )
     assert checklist_lines(verdict)[:5] == [
         "  played  restart  without evidence: that needs base_index in the status",
-        "  passed  crash  crashed at 4 of 9 crash points",
+        "  passed  crash  tried 4 of 9 crash points",
         "  missed  lost-tail  a snapshot replaced the log of n2",
         "  skipped join  it needs members",
         "  nodes   n1 and n2 each led and answered about a sample of 80 of 400 keys; not n3: the system",

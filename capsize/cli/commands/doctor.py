@@ -191,5 +191,5 @@ def _advice(gains: Sequence[str], *, has_status: bool, verbose: bool) -> list[st
     if verbose:
         return lines + [f"optional  {gain}" for gain in (gains[1:] if asks_for_status else gains)]
     if has_status:
-        lines.append("hooks     `status` is all that a default run needs; --verbose says what each further hook adds")
+        lines.append("hooks     most tests need only `status`; --verbose says what each further hook adds")
     return lines

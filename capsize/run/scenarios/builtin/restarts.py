@@ -90,7 +90,8 @@ def restart_from_snapshot(session: Session) -> None:
     if (is_replaced := watch.took_snapshot()) is None:
         session.lacks("base_index")
     objects.query(node)
-    session.require(not is_replaced, f"{node.name} had another snapshot before it was asked")
+    reason = f"{node.name} had another snapshot before it was asked; let it take fewer"
+    session.require(not is_replaced, reason, snapshots="fewer" if session.can("snapshot") else None)
     session.reached(node, f"{event}{f' at {base}' if base else ''}, and led with it", is_late=True, base_index=base)
     session.examine(node, objects)
 
