@@ -113,8 +113,9 @@ def _check_workload(evidence: Evidence) -> list[Verdict]:
         verdicts[0] = blame_steps(verdicts[0], evidence.history, evidence.workload.query_rules, model)
     if evidence.workload is not None and (unsent := evidence.workload.explain_unsent(evidence.history)):
         verdicts.append(Verdict("operations", {}, figures={"unchecked": unsent}))
-    verdicts += [lack for verdict in verdicts if (lack := lack_of_timers(verdict, evidence.timeline)) is not None]
-    return verdicts
+    is_owed = evidence.run.get("tests_deadlines") is not False
+    lacks = [lack_of_timers(verdict, evidence.timeline, is_owed=is_owed) for verdict in verdicts]
+    return [*verdicts, *(lack for lack in lacks if lack is not None)]
 
 
 def _check_simulated_operations(evidence: SimulatedEvidence) -> list[Verdict]:

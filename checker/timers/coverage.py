@@ -65,16 +65,21 @@ def _kind_figures(timers: Sequence[TimerFigures]) -> dict[str, Any]:
     }
 
 
-def lack_of_timers(verdict: Verdict, timeline: Timeline) -> Verdict | None:
-    """Return "unknown" if a valid check of linearizability has tested no deadline or no event, or has left one open."""
-    reasons = tuple(_lacks(JsonObject.of(verdict.figures), timeline)) if verdict.valid is True else ()
+def lack_of_timers(verdict: Verdict, timeline: Timeline, *, is_owed: bool = True) -> Verdict | None:
+    """Return "unknown" if a valid check of linearizability has tested no deadline or no event, or has left one open.
+
+    Without `is_owed`, only an open one counts: another test of the run has to test them.
+    """
+    reasons = tuple(_lacks(JsonObject.of(verdict.figures), timeline, is_owed)) if verdict.valid is True else ()
     return Verdict("timers", {Axis.COVERAGE: Finding("unknown", reasons)}) if reasons else None
 
 
-def _lacks(figures: JsonObject, timeline: Timeline) -> Iterator[str]:
+def _lacks(figures: JsonObject, timeline: Timeline, is_owed: bool) -> Iterator[str]:
     timers, events = figures.child("timers"), figures.child("events")
     if lateness := timers.text("late_unless_elected"):
         yield f"{lateness}. An election may have started the timer again; give the adapter `status`, which shows that"
+    elif not is_owed:
+        return
     elif (started := timers.whole("started")) and not timers.whole("seen"):
         yield (
             f"none of {count(started, 'timer')} was seen to run; "

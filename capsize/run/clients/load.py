@@ -15,7 +15,7 @@ from capsize.checker.liveness.tally import Tally
 from capsize.cluster.client import GRACE_S
 from capsize.errors import CapsizeError, NotLeader, StoreError, in_words
 from capsize.history.clock import Clock
-from capsize.history.operation import Invocation, Value, thaw
+from capsize.history.operation import Invocation, Outcome, Value, thaw
 from capsize.history.recorder import Recorder
 from capsize.run.clients.final_reads import FinalReads
 from capsize.run.clients.pace import Pace
@@ -32,8 +32,8 @@ FAILING_FROM = 2
 """A client counts as without service after this many requests in a row that did not succeed."""
 FOLLOWER_PAUSE_S = 0.6
 """A client whose node only says `not_leader` pauses this long, while another node serves."""
-PASSING_S = 0.04
-"""The pause between the requests that a paused load lets pass."""
+PASSING_S, QUIET_PASSING_S = 0.04, 0.4
+"""The pause between the requests that a paused load lets pass, and after that long without any command."""
 LEADER_SILENT_NS = 120_000_000
 """After this time without an answer, any node may be the next leader."""
 REPEAT_EVERY = 3
@@ -108,10 +108,20 @@ class Load:
         """By operation type, because followers may serve only some reads."""
         self._passing: Collection[str] | None = None
         """While the load is paused, the kinds of requests that it still sends."""
+        self._command_ns = 0
+        """When a command of any client last had, or may have had, an effect."""
+        recorder.listeners.append(self._note_command)
         self.has_written = False
         """Whether a write has been acknowledged."""
         self.failure: Exception | None = None
         """Set if the workload or a client's thread broke."""
+
+    def _note_command(self, op: Invocation, node: str, outcome: Outcome, error: str, not_leader: bool) -> None:
+        if outcome != "fail" and op.f not in self.workload.reads:
+            self._command_ns = self._clock.now_ns()
+
+    def _has_recent_command(self) -> bool:
+        return self._clock.now_ns() - self._command_ns < QUIET_PASSING_S * 1e9
 
     @property
     def _join_s(self) -> float:
@@ -264,9 +274,8 @@ class Load:
                 is_watcher = bool(self._passing) and (self.workload.only_reads(number) or self._is_alone)
                 if not is_watcher:  # so that the scenarios can use its program
                     worker.close()
-                self._waiter.until(
-                    lambda: self._passing is None, PASSING_S if is_watcher else math.inf, IDLE, every_s=1
-                )
+                pause_s = PASSING_S if self._has_recent_command() else QUIET_PASSING_S
+                self._waiter.until(lambda: self._passing is None, pause_s if is_watcher else math.inf, IDLE, every_s=1)
             missed = self._pace.skip(number) if failures else 0
             now_ns = self._clock.now_ns()
             if failures >= FAILING_FROM:

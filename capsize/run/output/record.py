@@ -30,6 +30,7 @@ from capsize.run.plan.planner import RunPlan
 from capsize.run.plan.possible_faults import build_simulate_command, explain_families, list_possible_faults
 from capsize.run.plan.rare_states import find_unreached, list_reachable_states
 from capsize.run.plan.requirements import refused_while_running
+from capsize.run.plan.setup import LastCheck
 from capsize.run.plan.upgrade import option_value
 
 _numbers = itertools.count(1)
@@ -55,6 +56,7 @@ class RunRecord:
             "campaign": setup.campaign,
             "suite": setup.suite,
             "test": setup.name,
+            "tests_deadlines": LastCheck.DEADLINES in setup.last_checks,
             "model": plan.workload.model and plan.workload.model.name,
             "reads": list(plan.workload.reads),
             "isolation": plan.workload.isolation,

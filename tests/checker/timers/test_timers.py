@@ -234,6 +234,12 @@ def lack(story, cls=Lock):
     return None if verdict is None else verdict.axes[Axis.COVERAGE].because[0]
 
 
+def test_a_test_that_leaves_the_deadlines_to_another_one_lacks_nothing():
+    story = of_run(Story().call(0, "acquire", {"ttl": 2}, 7))
+    assert lack(story) is not None
+    assert lack_of_timers(check(story), Timeline.of(story.history()), is_owed=False) is None
+
+
 def kinds(story):
     return {kind["seconds"]: kind["tested"] for kind in check(story).figures["timers"]["kinds"]}
 
