@@ -61,7 +61,8 @@ def logged(evidence, node, scenario):
         lines = [line for line in trace.read_text().splitlines() if line.endswith("}")]
         return "\n".join(line for line in lines if start_ns <= json.loads(line)["mono"] - evidence.origin_ns <= end_ns)
     logs = [log for log in evidence.log_files() if log.node == node and log.path.suffix == ".log"]
-    return "\n".join(line.text for log in logs for line in log.between(start_ns, end_ns, 1 << 26))
+    timed = [line for log in logs for line in log.read(0, log.size) if line.time_ns is not None]
+    return "\n".join(line.text for line in timed if start_ns <= line.time_ns <= end_ns)
 
 
 @pytest.mark.parametrize(
