@@ -5,7 +5,7 @@
     effects = core.step(Tick(), now_ns)              # at core.deadline_ns; other times do no harm
     effects = core.step(MessageReceived(m), now_ns)  # and ClientRequest, AdminRequest, Persisted, WriteFailed
 
-`events` defines the effects and the order in which they must be executed. `mutants.core_class(names)` returns
+`events` defines the effects and the order in which they must be executed. `mutants.with_mutants` returns
 subclasses with injected bugs.
 """
 

@@ -1,6 +1,6 @@
 """Mutants: injected bugs, each of which overrides one small method of the correct code.
 
-`core_class(names)` returns a core with these bugs, `storage_class` a storage, `state_machine_class` a state machine.
+`with_mutants(cls, names)` adds these bugs to the core, the storage, the state machine or the disaster recovery.
 Mutants that override different methods can be combined.
 """
 
@@ -14,12 +14,7 @@ from dataclasses import dataclass
 from functools import cache
 from typing import Any, TypeVar
 
-from ..core import Core
-from ..persistence.storage import DiskStorage
 from ..runtime.recovery import Recovery
-from ..state_machine import StateMachine
-
-T = TypeVar("T", Core, DiskStorage, StateMachine, Recovery)
 
 
 class UnknownMutant(Exception):
@@ -86,32 +81,10 @@ def find(names: Sequence[str]) -> list[Mutant]:
     return chosen
 
 
-def _mutated(names: Sequence[str], clean: type[T]) -> type[T]:
+def with_mutants(clean: type[C], names: Sequence[str]) -> type[C]:
+    """Return a class of the reference Raft with these mutants; the class itself if none of them is in it."""
     overrides = [item.override for item in find(names) if issubclass(item.override, clean)]
-    if not overrides:
-        return clean
-    made: type[T] = type(f"Mutated{clean.__name__}", tuple(overrides), {})
-    return made
-
-
-def core_class(names: Sequence[str]) -> type[Core]:
-    """Return the core with these mutants; `Core` itself if none of them is in the core."""
-    return _mutated(names, Core)
-
-
-def storage_class(names: Sequence[str]) -> type[DiskStorage]:
-    """Return the storage with these mutants."""
-    return _mutated(names, DiskStorage)
-
-
-def state_machine_class(names: Sequence[str]) -> type[StateMachine]:
-    """Return the state machine with these mutants."""
-    return _mutated(names, StateMachine)
-
-
-def recovery_class(names: Sequence[str]) -> type[Recovery]:
-    """Return the disaster recovery with these mutants."""
-    return _mutated(names, Recovery)
+    return type(f"Mutated{clean.__name__}", tuple(overrides), {}) if overrides else clean
 
 
 @cache

@@ -15,7 +15,6 @@ import select
 import socket
 import struct
 import time
-from types import TracebackType
 from typing import Any
 
 from ..log import json_text
@@ -63,9 +62,7 @@ class RaftClient:
         self.open()
         return self
 
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
+    def __exit__(self, *_: object) -> None:
         self.close()
 
     # -- requests --------------------------------------------------------------------------------------------
@@ -79,13 +76,8 @@ class RaftClient:
             self.seq += 1
             seq = self.seq
         order = {"do": "invoke", "f": f, "key": key, "value": value, "client": self.client_id, "seq": seq}
-        answer = self._ask(order)
-        meta: Meta = answer.get("meta") or {}
-        if answer["outcome"] == "ok":
-            return answer["result"], meta
-        if answer["outcome"] == "fail":
-            raise NotDone(answer["error"])
-        raise Unknown(answer["error"])
+        answer = self._execute(order)
+        return answer["result"], answer.get("meta") or {}
 
     def status(self) -> dict[str, Any]:
         """Return the node's status: role, term, vote, leader, commit_index, applied_index …"""
@@ -95,9 +87,7 @@ class RaftClient:
 
     def admin(self, action: str, argument: Any = None) -> None:
         """Request transfer, add_learner, add_voter or remove for a node, or snapshot. Raises NotDone, Unknown."""
-        answer = self._ask({"do": action, "argument": argument})
-        if answer["outcome"] != "ok":
-            raise (NotDone if answer["outcome"] == "fail" else Unknown)(answer["error"])
+        self._execute({"do": action, "argument": argument})
 
     def backup(self) -> bytes:
         """Return a backup with every write that was acknowledged before this call (see `recovery`). Raises NotDone."""
@@ -109,9 +99,13 @@ class RaftClient:
 
     def failpoint(self, name: str, action: str) -> None:
         """Arm a failpoint of the node. Raises NotDone if there is no such failpoint or action."""
-        answer = self._ask({"do": "failpoint", "place": name, "action": action})
+        self._execute({"do": "failpoint", "place": name, "action": action})
+
+    def _execute(self, order: dict[str, Any]) -> dict[str, Any]:
+        answer = self._ask(order)
         if answer["outcome"] != "ok":
-            raise NotDone(answer["error"])
+            raise (NotDone if answer["outcome"] == "fail" else Unknown)(answer["error"])
+        return answer
 
     # -- frames ----------------------------------------------------------------------------------------------
     def _ask(self, order: dict[str, Any]) -> dict[str, Any]:

@@ -13,7 +13,7 @@ import random
 import signal
 import time
 from collections.abc import Sequence
-from typing import Any
+from typing import Any, TypeVar
 
 from ..configuration import Configuration
 from ..core import Core
@@ -31,15 +31,17 @@ from ..events import (
     WriteFailed,
 )
 from ..messages import Forward, Message, ReadIndexRequest
-from ..mutants import core_class, recovery_class, state_machine_class, storage_class
+from ..mutants import with_mutants
 from ..persistence.failpoints import Failpoints
+from ..persistence.storage import DiskStorage
 from ..quirks import settings_with, with_quirks
 from ..server import ROLE_NAMES
+from ..state_machine import StateMachine
 from .config import Config
 from .disk import DiskThread
 from .frames import BadFrame, Frame, FrameProtocol, frame_text, pack_frame
 from .network_conditions import RoughLinks, Sender
-from .recovery import Backup
+from .recovery import Backup, Recovery
 from .trace_lines import LineTracer
 from .transport import Confirmations, Link, Links
 from .wire import decode, head, payload
@@ -49,15 +51,19 @@ log = logging.getLogger(__name__)
 ADMIN = frozenset({"transfer", "add_learner", "add_voter", "remove", "snapshot"})
 MAX_REPLY_BYTES = 16 << 20
 MAX_TRACE = 200
+T = TypeVar("T")
 
 
 class Node:
     """One running server."""
 
     def __init__(self, config: Config) -> None:
+        def variant(cls: type[T]) -> type[T]:
+            return with_quirks(with_mutants(cls, config.mutants), config.quirks)
+
         self.config = config
         self.failpoints = Failpoints(config.failpoints, who=self._who)
-        self.storage = with_quirks(storage_class(config.mutants), config.quirks)(
+        self.storage = variant(DiskStorage)(
             config.data_dir,
             fsync=config.fsync,
             failpoints=self.failpoints,
@@ -65,13 +71,11 @@ class Node:
             disk_format=config.disk_format,
         )
         settings = settings_with(config.settings, config.quirks)
-        machine_class = with_quirks(state_machine_class(config.mutants), config.quirks)
-        recovery = with_quirks(recovery_class(config.mutants), config.quirks)(
-            config.node, config.members, self.storage, machine_class(settings.sessions_max)
-        )
+        machine_class = variant(StateMachine)
+        recovery = variant(Recovery)(config.node, config.members, self.storage, machine_class(settings.sessions_max))
         recovered = recovery.execute_order(self.storage.recover())._replace(era=config.era)
         self.tracer = LineTracer(config.trace, config.node, recovered.boot) if config.trace else None
-        self.core: Core = with_quirks(core_class(config.mutants), config.quirks)(
+        self.core: Core = variant(Core)(
             config.node,
             Configuration(config.members),
             settings,
@@ -99,7 +103,9 @@ class Node:
         """Serve until the end; return the reason, None for a signal. Raises OSError if the node cannot listen."""
         loop = asyncio.get_running_loop()
         self._ended = loop.create_future()
-        server = await loop.create_server(lambda: FrameProtocol(self._on_frame, self._on_lost), *self.config.listen)
+        server = await loop.create_server(
+            lambda: FrameProtocol(self._on_frame, self.confirmations.lost), *self.config.listen
+        )
         for number in (signal.SIGTERM, signal.SIGINT):
             loop.add_signal_handler(number, self._end, None)
         self.disk = DiskThread(self.storage, lambda event: self._from_disk(loop, event))
@@ -288,7 +294,7 @@ class Node:
             self._answer(connection, self.status() | {"id": frame.get("id")})
         elif what == "backup":
             backup = Backup(self.config.node, self.core.snapshot_base(), self.core.machine.dump())
-            self._answer(connection, {"id": frame.get("id"), "backup": backup.to_json()})
+            self._answer(connection, {"id": frame.get("id"), "backup": backup._asdict()})
         elif what == "failpoint":
             self._on_failpoint(connection, frame)
         elif what in ADMIN:
@@ -300,9 +306,6 @@ class Node:
     def status(self) -> dict[str, Any]:
         """Return the answer to a request for the status."""
         return self.core.status() | {"boot": self.recovered.boot}
-
-    def _on_lost(self, connection: FrameProtocol) -> None:
-        self.confirmations.lost(connection)
 
     def _ask(self, connection: FrameProtocol, frame: Frame) -> str:
         self._requests += 1

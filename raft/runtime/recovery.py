@@ -34,13 +34,6 @@ class Backup(NamedTuple):
     base: Position
     state: dict[str, Any]
 
-    def to_json(self) -> dict[str, Any]:
-        return {"node": self.node, "base": list(self.base), "state": self.state}
-
-    @classmethod
-    def from_json(cls, data: Any) -> Backup:
-        return cls(data["node"], Position(*data["base"]), data["state"])
-
 
 class Recovery:
     """Executes an operator's order at boot, before the core exists. `machine` is an empty state machine."""
@@ -91,7 +84,8 @@ class Recovery:
         """Load the backup into the state machine; return the position of its last entry."""
         path = self.storage.directory / RESTORE
         try:
-            backup = Backup.from_json(json.loads(self.storage.files.read(path)))
+            stored = json.loads(self.storage.files.read(path))
+            backup = Backup(stored["node"], Position(*stored["base"]), stored["state"])
             self.load_backup(backup)
         except (ValueError, KeyError, TypeError, AttributeError) as error:
             raise Corrupt(f"{path} is not a backup: {error!r}") from error

@@ -17,7 +17,7 @@ from capsize.raft.configuration import Configuration
 from capsize.raft.core import Core
 from capsize.raft.events import AppendLog, CompactLog, Recovered, SaveSnapshot, Snapshot
 from capsize.raft.log import COMMAND, Entry, Position
-from capsize.raft.mutants import UnknownMutant, catalogue, core_class, find, state_machine_class, storage_class
+from capsize.raft.mutants import UnknownMutant, catalogue, find, with_mutants
 from capsize.raft.persistence.files import Files
 from capsize.raft.persistence.storage import DiskStorage
 from capsize.raft.runtime.recovery import Recovery
@@ -71,17 +71,17 @@ def test_only_these_mutants_are_spared_the_simulator_and_a_golden_trial() -> Non
 
 
 def test_without_names_the_clean_classes_are_used():
-    assert core_class([]) is Core
-    assert storage_class([]) is DiskStorage
-    assert state_machine_class([]) is StateMachine
+    assert with_mutants(Core, []) is Core
+    assert with_mutants(DiskStorage, []) is DiskStorage
+    assert with_mutants(StateMachine, []) is StateMachine
 
 
 def test_mutants_combine():
-    core = core_class(["quorum.minority", "read.leader_local", "dedup.none"])
+    core = with_mutants(Core, ["quorum.minority", "read.leader_local", "dedup.none"])
     assert issubclass(core, Core)
     one = core("n1", Configuration(("n1",)), Settings(), Recovered(), rng=random.Random(1))
     assert one.quorum_size(5) == 2
-    assert state_machine_class(["quorum.minority", "dedup.none"]) is not StateMachine
+    assert with_mutants(StateMachine, ["quorum.minority", "dedup.none"]) is not StateMachine
 
 
 def test_an_unknown_name_is_refused_with_the_nearest_one():
@@ -93,12 +93,12 @@ def test_the_clean_code_does_not_know_of_mutants():
     for path in PACKAGE.rglob("*.py"):
         if path.parent.name in ("mutants", "quirks") or path.stem in ("config", "node", "__main__"):
             continue
-        assert "mutant" not in path.read_text().replace("(`mutants`)", "").replace("`mutants.core_class", ""), path
+        assert "mutant" not in path.read_text().replace("(`mutants`)", "").replace("`mutants.with_mutants", ""), path
 
 
 def test_a_minority_quorum_elects_two_leaders(bench):
     """`quorum.minority` does what its name says: two of five are enough."""
-    b = bench(core=core_class(["quorum.minority"]))
+    b = bench(core=with_mutants(Core, ["quorum.minority"]))
     b.time_out("n1")
     b.settle("n1", "n2")
     b.time_out("n3")
@@ -108,7 +108,7 @@ def test_a_minority_quorum_elects_two_leaders(bench):
 
 
 def test_acknowledging_before_fsync_is_caught_by_a_power_loss(bench):
-    b = bench("n1", "n2", "n3", core=core_class(["disk.ack_before_fsync"]))
+    b = bench("n1", "n2", "n3", core=with_mutants(Core, ["disk.ack_before_fsync"]))
     b.elect("n1")
     b.settle()
     b.auto_persist = False
@@ -129,7 +129,7 @@ class SnapshotsFail(Files):
 
 @pytest.mark.parametrize(("mutants", "kept"), [([], 1), (["snap.write_error_ignored"], 0)])
 def test_ignoring_a_failed_snapshot_loses_the_log(mutants, kept, tmp_path):
-    storage = storage_class(mutants)(tmp_path, files=SnapshotsFail())
+    storage = with_mutants(DiskStorage, mutants)(tmp_path, files=SnapshotsFail())
     storage.recover()
     storage.execute([AppendLog(1, (Entry(1, 1, COMMAND, '["put","x",1]'),))])
     with contextlib.suppress(OSError):

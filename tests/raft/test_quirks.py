@@ -7,7 +7,7 @@ import pytest
 from capsize.cluster.loading.declarations import ATTRIBUTES
 from capsize.cluster.system import OPTIONAL
 from capsize.raft.core import Core
-from capsize.raft.mutants import core_class
+from capsize.raft.mutants import with_mutants
 from capsize.raft.quirks import UnknownQuirk, catalogue, find, settings_with, with_quirks
 from capsize.raft.runtime.node import Node
 from capsize.raft.settings import Settings
@@ -36,7 +36,7 @@ def test_an_unknown_name_is_refused_with_the_nearest_one():
 
 
 def test_a_mutant_keeps_its_bug_beside_a_quirk(bench):
-    b = bench(core=with_quirks(core_class(["quorum.minority"]), ["errors.other_words"]))
+    b = bench(core=with_quirks(with_mutants(Core, ["quorum.minority"]), ["errors.other_words"]))
     b.elect("n1", "n2")
     assert b.replies[b.ask("n2", "put", value=1)].error.startswith("status 0x")
 

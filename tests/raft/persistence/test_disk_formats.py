@@ -9,7 +9,8 @@ import pytest
 
 from capsize.raft.events import AppendLog, PersistMeta, Recovered, SaveSnapshot, Snapshot, Write
 from capsize.raft.log import COMMAND, NOOP, Entry, Position
-from capsize.raft.mutants import storage_class
+from capsize.raft.mutants import with_mutants
+from capsize.raft.persistence.storage import DiskStorage
 
 LOG = (
     Entry(1, 1, NOOP),
@@ -21,7 +22,7 @@ FIRST = (PersistMeta(1, 1, None), AppendLog(2, LOG[:2]), SaveSnapshot(3, SNAPSHO
 
 
 def boot(folder: Path, disk_format: int, writes: Sequence[Write] = (), mutants: Sequence[str] = ()) -> Recovered:
-    storage = storage_class(mutants)(folder, disk_format=disk_format)
+    storage = with_mutants(DiskStorage, mutants)(folder, disk_format=disk_format)
     recovered = storage.recover()
     storage.execute(writes)
     storage.close()

@@ -13,11 +13,11 @@ from capsize.raft.configuration import Configuration
 from capsize.raft.core import Core
 from capsize.raft.events import AppendLog, PersistMeta, SaveSnapshot, Snapshot
 from capsize.raft.log import COMMAND, CONFIGURATION, Entry, Position
-from capsize.raft.mutants import recovery_class
+from capsize.raft.mutants import with_mutants
 from capsize.raft.persistence.failpoints import Failpoints
 from capsize.raft.persistence.segments import Corrupt
 from capsize.raft.persistence.storage import DiskStorage
-from capsize.raft.runtime.recovery import FORCE_ALONE, RESTORE, Backup
+from capsize.raft.runtime.recovery import FORCE_ALONE, RESTORE, Backup, Recovery
 from capsize.raft.settings import Settings
 from capsize.raft.state_machine import StateMachine
 
@@ -40,7 +40,9 @@ def machine_after(entries: Sequence[Entry]) -> StateMachine:
 def boot(folder: Path, node: str = "n1", mutants: Sequence[str] = (), failpoints: Failpoints | None = None) -> Core:
     storage = DiskStorage(folder, failpoints=failpoints)
     try:
-        recovered = recovery_class(mutants)(node, MEMBERS, storage, StateMachine()).execute_order(storage.recover())
+        recovered = with_mutants(Recovery, mutants)(node, MEMBERS, storage, StateMachine()).execute_order(
+            storage.recover()
+        )
     finally:
         storage.close()
     return Core(node, Configuration(MEMBERS), Settings(), recovered, rng=random.Random(1))
@@ -62,7 +64,7 @@ def survivor(tmp_path: Path) -> Path:
 @pytest.fixture
 def restored(tmp_path: Path) -> Path:
     """An empty data folder with a backup that was taken through n2."""
-    (tmp_path / RESTORE).write_text(json.dumps(Backup("n2", Position(3, 2), machine_after(LOG).dump()).to_json()))
+    (tmp_path / RESTORE).write_text(json.dumps(Backup("n2", Position(3, 2), machine_after(LOG).dump())._asdict()))
     return tmp_path
 
 
