@@ -102,7 +102,7 @@ class Clients:
         request.follows_in = node.state.term if node.state.role == "F" else None
         self.open[request.id] = request
         self.sent[request.id] = request.key
-        self._successes.count_request(request.f)
+        self._successes.tries[request.f] += 1
         timeout_us = CHECK_TIMEOUT_US if request.is_check else int(self.load.patience_ms * 1000)
         world.after(timeout_us, self._time_out, (request, request.tries))
         return world.request(node, request.id, request.f, request.key, request.value)
@@ -235,10 +235,6 @@ class Clients:
         self.world.after(PROBE_INTERVAL_US, self._probe)
         id, process = f"probe.{self._probes}", next(self.processes)
         return self.send(Request(id, "write", "probe", self._probes, node, self.world.now, process))
-
-    def check_node(self, node: SimulatedNode) -> None:
-        """Send a write to this node, for a key of its own."""
-        self.ask(node, "write", node.name)
 
     def ask(self, node: SimulatedNode, f: str, key: str) -> None:
         """Send a read, or a write of a new value, on behalf of a check."""

@@ -7,6 +7,7 @@ or generates its own random numbers, and also one whose nodes share something th
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from contextlib import closing, suppress
 from typing import Any
 
 from capsize.simulator.batch import Start
@@ -31,22 +32,13 @@ def execute_twice(
     With `other_ids`, the nodes have other ids each time, as they have alone and in a batch.
     If the core's process ends, nothing can be compared: the runs that follow report the crash.
     """
-    first = open_core()
-    try:
-        journals = _side_by_side(first, starts, on_finished, LATE_HANDLE if other_ids else 0)
-    except CoreDied:
-        return None
-    finally:
-        first.close()
-    second = open_core()
-    try:
-        for number, (start, journal) in enumerate(zip(starts, journals, strict=True), 1):
-            if difference := _compare(second, start(number * MAX_NODES), journal):
-                return difference
-    except CoreDied:
-        return None
-    finally:
-        second.close()
+    with suppress(CoreDied):
+        with closing(open_core()) as first:
+            journals = _side_by_side(first, starts, on_finished, LATE_HANDLE if other_ids else 0)
+        with closing(open_core()) as second:
+            for number, (start, journal) in enumerate(zip(starts, journals, strict=True), 1):
+                if difference := _compare(second, start(number * MAX_NODES), journal):
+                    return difference
     return None
 
 

@@ -80,11 +80,6 @@ class SimulatedFiles(Files):
         self._steps.append(["reach", failpoint])
 
     # -- names -------------------------------------------------------------------------------------------------------
-    def _folder(self, path: Path) -> int:
-        number = ROOT
-        for name in path.parts[1:]:
-            number = self._names[number][name]
-        return number
 
     def _name(self, folder: int, numbers: Mapping[str, int | None]) -> None:
         names = self._names[folder]
@@ -96,10 +91,9 @@ class SimulatedFiles(Files):
         self._steps.append(["write", {f"names {folder} {name}": number for name, number in numbers.items()}])
 
     def _number(self, path: Path) -> int:
-        names = self._names[self._folder(path.parent)]
-        if path.name not in names:
+        if (number := self.find(path)) is None:
             raise FileNotFoundError(errno.ENOENT, "no such file", str(path))
-        return names[path.name]
+        return number
 
     def find(self, path: Path) -> int | None:
         """Return the number of a file or folder; None if there is none."""
@@ -124,26 +118,26 @@ class SimulatedFiles(Files):
             number = self._names[number][name]
 
     def names(self, folder: Path, ending: str) -> Sequence[str]:
-        return sorted(name for name in self._names[self._folder(folder)] if name.endswith(ending))
+        return sorted(name for name in self._names[self._number(folder)] if name.endswith(ending))
 
     def create(self, path: Path) -> int:
         self._last_file += 1
         self._contents[self._last_file] = bytearray()
-        self._name(self._folder(path.parent), {path.name: self._last_file})
+        self._name(self._number(path.parent), {path.name: self._last_file})
         return self._last_file
 
     def rename(self, path: Path, new: Path) -> None:
         number = self._number(path)
-        self._name(self._folder(path.parent), {path.name: None})
-        self._name(self._folder(new.parent), {new.name: number})
+        self._name(self._number(path.parent), {path.name: None})
+        self._name(self._number(new.parent), {new.name: number})
         self._steps[-1][1] = self._steps[-2][1] | self._steps[-1][1]  # both or none
         del self._steps[-2]
 
     def remove(self, path: Path) -> None:
-        self._name(self._folder(path.parent), {path.name: None})
+        self._name(self._number(path.parent), {path.name: None})
 
     def sync_folder(self, path: Path) -> None:
-        self.sync(self._folder(path))
+        self.sync(self._number(path))
 
     # -- contents ----------------------------------------------------------------------------------------------------
     def open(self, path: Path) -> int:

@@ -99,8 +99,9 @@ class Network:
         self._update()
 
     def heal(self, number: int) -> None:
-        """Undo the cuts of a fault."""
+        """Undo the cuts and the disturbances of a fault."""
         self._cuts.pop(number, None)
+        self._faults.pop(number, None)
         self._update()
 
     def is_cut(self, frm: int, to: int) -> bool:
@@ -110,11 +111,6 @@ class Network:
     def disturb(self, number: int, fault: MessageFault) -> None:
         """Disturb messages on behalf of a fault."""
         self._faults[number] = fault
-        self._update()
-
-    def stop_disturbing(self, number: int) -> None:
-        """End the disturbances of a fault."""
-        self._faults.pop(number, None)
         self._update()
 
     def heal_all(self) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import shlex
 import sys
+from contextlib import closing
 from functools import partial
 from pathlib import Path
 
@@ -23,7 +24,7 @@ PROGRAM = shlex.join([sys.executable, str(Path(__file__).parents[1] / "fakes" / 
 
 def starts(mistakes: list[str]) -> list[Start]:
     """Return short runs, each with its mistake."""
-    with Driver(PROGRAM) as core:
+    with closing(Driver(PROGRAM)) as core:
         about = core.about
 
     def start(seed: int, mistake: str) -> Start:

@@ -145,7 +145,7 @@ def test_old_messages_are_repeated_to_a_node_with_a_new_role() -> None:
     assert verdict.valid is True, verdict.axes
     assert most_arrivals(run) > 1
     assert most_arrivals(execute(steps)[0]) == 1
-    recorded = run.network.recorded
+    recorded = run.world.network.recorded
     assert most_arrivals(execute(steps, disturbed=recorded)[0]) > 1, "a list of messages repeats them, too"
 
 

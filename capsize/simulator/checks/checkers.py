@@ -36,7 +36,7 @@ def evidence_of(run: Run) -> SimulatedEvidence:
         reports=world.recorder.reports,
         landed=run.nemesis.landed,
         virtual_s=round(run.now / 1e6, 3),
-        answered=run.asked,
+        answered=run.world.events_answered,
     )
     return SimulatedEvidence(facts=facts, recorded=run.history(), events=run.facts)
 

@@ -212,7 +212,9 @@ class Liveness:
         kind = {DOWN: "kill", STALLED_DISK: "pause-disk"}.get(how, "partition")
         self._fault += 1
         does = ["restarts"] if how == DOWN else []
-        self._nemesis.log.record_landed(self._fault, kind, {"fault": kind, "target": _names(lost)}, _names(lost), does)
+        self._nemesis.log.record_injected(
+            self._fault, kind, {"fault": kind, "target": _names(lost)}, _names(lost), does, landed=True
+        )
         cuts: dict[int, set[int]] = {number: set() for number in world.nodes}
         for node in lost:
             if how == DOWN:
@@ -290,7 +292,7 @@ class Liveness:
             busy = {request.node.name for request in clients.open.values() if request.is_check}
             for node in nodes():
                 if node.name not in busy:
-                    clients.check_node(node)
+                    clients.ask(node, "write", node.name)
             next_us = world.now + RETRY_INTERVAL_US
             while world.now < next_us and not done():
                 yield from world.until(world.now + RETRY_INTERVAL_US // 10)

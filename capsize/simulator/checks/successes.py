@@ -21,10 +21,6 @@ class Successes:
         self._refused: Counter[str] = Counter()
         self._reasons: dict[str, str] = {}
 
-    def count_request(self, f: str) -> None:
-        """Count a request."""
-        self.tries[f] += 1
-
     def count_reply(self, f: str, outcome: str, result: Any = None) -> None:
         """Count a core's reply. The result of a refusal may be a text with the reason."""
         if outcome == "ok":

@@ -2,7 +2,7 @@
 
 docs/reference/driver-protocol.md describes its events.
 
-    with Driver("./driver") as core:
+    with closing(Driver("./driver")) as core:
         core.exchange([(17, 0, "tick")])  ->  [{"do": [["send", 2, "…", "Vote"]], "wake": 300000}]
 
 A core in this process implements `exchange` without a program.
@@ -20,7 +20,6 @@ import tempfile
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from types import TracebackType
 from typing import Any, Protocol
 
 import orjson
@@ -161,10 +160,8 @@ class Driver:
             while sent < len(line):
                 sent += os.write(self._in, line[sent:])
             while True:
-                part = os.read(self._out, READ_BYTES) if self._wait_for_output() else None
-                if part is None:
-                    raise self._died(self._timeout_s)
-                if not part:
+                self._wait_for_output()
+                if not (part := os.read(self._out, READ_BYTES)):
                     raise self._died()
                 parts.append(part)
                 if part.endswith(b"\n"):
@@ -180,15 +177,14 @@ class Driver:
             raise AdapterError(f"expected an array of {len(events)} answers, one for each event; got {_short(answer)}")
         return answers
 
-    def _wait_for_output(self) -> bool:
-        """Wait until the program writes; return False if it takes too long."""
+    def _wait_for_output(self) -> None:
+        """Wait until the program writes. Raises CoreDied if it takes too long."""
         left_s = self._timeout_s
         while not self._ready.poll(1000 * (POLL_S if left_s > POLL_S else left_s)):
             self.meanwhile()
             left_s -= POLL_S
             if left_s <= 0:
-                return False
-        return True
+                raise self._died(self._timeout_s)
 
     def _died(self, timeout_s: float | None = None) -> CoreDied:
         """Return how the process ended, and the end of its stderr."""
@@ -223,14 +219,6 @@ class Driver:
         self.show_messages()
         self.shows_messages = False
         self._stderr.close()
-
-    def __enter__(self) -> Driver:
-        return self
-
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
-        self.close()
 
 
 def _argv(command: str) -> list[str]:

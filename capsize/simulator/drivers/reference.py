@@ -40,7 +40,7 @@ from capsize.raft.settings import Settings
 from capsize.raft.state_machine import StateMachine
 from capsize.simulator.drivers.core import REQUESTS, About, Answer
 from capsize.simulator.drivers.core import Event as ProtocolEvent
-from capsize.simulator.drivers.tracing import EventTracer, Shown
+from capsize.simulator.drivers.tracing import EventTracer
 from capsize.simulator.files import SimulatedFiles
 from capsize.simulator.node import FAILPOINTS
 
@@ -127,9 +127,9 @@ def classes_with(mutant_names: str, quirk_names: str = "") -> tuple[type[Core], 
                 instead = f"use capsize run --opt quirk={quirk.name}"
                 raise UsageError(f"--opt quirk: {quirk.name} needs real nodes, because {quirk.real_only}; {instead}")
         return (
-            quirks.with_quirks(mutants.core_class(bugs), odd),
-            quirks.with_quirks(mutants.state_machine_class(bugs), odd),
-            quirks.with_quirks(mutants.storage_class(bugs), odd),
+            quirks.with_quirks(mutants.with_mutants(Core, bugs), odd),
+            quirks.with_quirks(mutants.with_mutants(StateMachine, bugs), odd),
+            quirks.with_quirks(mutants.with_mutants(DiskStorage, bugs), odd),
         )
     except mutants.UnknownMutant as error:
         raise UsageError(f"--opt mutant: {error}") from None
@@ -217,7 +217,7 @@ class _Node:
             rng=random.Random(boot["seed"]),
             state_machine=make_machine(self._settings.sessions_max),
         )
-        self._tracer = EventTracer(self.core.name, self._incarnation, lambda: self._now * 1000, Shown())
+        self._tracer = EventTracer(self.core.name, self._incarnation, lambda: self._now * 1000)
         effects: Effects = self.core.start(self._now * 1000, self._tracer)
         return effects
 

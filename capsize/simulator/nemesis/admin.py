@@ -106,7 +106,7 @@ class Operator:
         id = self.last_id
         world.after(0, lambda _: world.request(receiver, id, f, "", value) if receiver.up else None)
         self._open[id] = f, value
-        self._successes.count_request(f)
+        self._successes.tries[f] += 1
         if f == "members":
             voters, learners = _voters_and_learners(value)
             self.attempts += 1
@@ -202,15 +202,14 @@ class Operator:
             world.reinstate(nodes[-1])
         elif self._fresh_numbers and len(world.nodes) < MAX_NODES - 1 and rng.random() < 0.5:
             nodes.append(world.add_node())
-        numbers = [node.number for node in rng.sample(nodes, len(nodes))]
-        voters = rng.randint(1, len(numbers)) if world.settings.learners else len(numbers)
-        self.members, self.learners = set(numbers[:voters]), set(numbers[voters:])
-        self.send_members()
+        self._request_as_members([node.number for node in rng.sample(nodes, len(nodes))], rng)
 
     def rearrange(self, rng: random.Random) -> None:
         """Request a random configuration of some of the present members, down to a single one."""
         present = [node.number for node in self.wanted_nodes]
-        numbers = rng.sample(present, rng.choice((len(present), rng.randint(1, len(present)))))
+        self._request_as_members(rng.sample(present, rng.choice((len(present), rng.randint(1, len(present))))), rng)
+
+    def _request_as_members(self, numbers: list[int], rng: random.Random) -> None:
         voters = rng.randint(1, len(numbers)) if self._world.settings.learners else len(numbers)
         self.members, self.learners = set(numbers[:voters]), set(numbers[voters:])
         self.send_members()

@@ -175,7 +175,7 @@ class SimulatedNemesis:
         network = self._world.network
         nodes = None if len(targets) == len(self._names) else frozenset(int(name[1:]) for name in targets)
         network.disturb(number, MessageFault(conditions_of(fault), getattr(fault, "type", ""), nodes))
-        self._on_heal(step, partial(network.stop_disturbing, number))
+        self._on_heal(step, partial(network.heal, number))
         self._record_landed(number, step, targets)
 
     def _begin_hand_over(self, number: int, step: Step, targets: tuple[str, ...], rng: random.Random) -> None:
@@ -213,13 +213,11 @@ class SimulatedNemesis:
                 leaving.append(node.name)
             self._on_heal(step, partial(self.operator.bring_back, node, removed=removed))
         if leaving:
-            self.log.record_injected(
-                number, DEMOTE if demote else step.kind, step.fault.to_json(), leaving, step.fault.does
-            )
+            kind = DEMOTE if demote else step.kind
+            self.log.record_injected(number, kind, step.fault.to_json(), leaving, step.fault.does)
+            self._track(number, step, targets, has_landed=False)
         else:
             self.log.record_skipped(number, step, "no member can be removed now")
-            return
-        self._track(number, step, targets, has_landed=False)
 
     def _request(self, number: int, step: Step, request: str, targets: Sequence[str]) -> None:
         """Ask for snapshots or for a transfer. The fault lands when a core replies `ok`."""
@@ -259,14 +257,14 @@ class SimulatedNemesis:
 
     def _record_landed(self, number: int, step: Step, targets: Sequence[str]) -> None:
         self._landed += 1
-        self.log.record_landed(number, step.kind, step.fault.to_json(), targets, step.fault.does)
+        self.log.record_injected(number, step.kind, step.fault.to_json(), targets, step.fault.does, landed=True)
         self._track(number, step, targets)
 
     def _record_preempted(self, preempted: Preempted) -> None:
         number, step, targets = preempted.number, preempted.step, [preempted.node]
         self._landed += 1
         fault = {"fault": step.fault.word, "target": step.fault.target, "stack": list(preempted.stack)}
-        self.log.record_landed(number, step.kind, fault, targets, step.fault.does)
+        self.log.record_injected(number, step.kind, fault, targets, step.fault.does, landed=True)
         self._track(number, step, targets)
 
     def _track(self, number: int, step: Step, targets: Sequence[str], *, has_landed: bool = True) -> None:
@@ -286,7 +284,10 @@ class SimulatedNemesis:
         """Run the fault's action on each target. It has landed on those on which that had an effect."""
         action, on_heal = FAULTS[step.fault.word].action, partial(self._on_heal, step)
         assert action is not None, step.fault.word
-        why_not = {name: action(self._nodes, Hit(step.fault, self._world.node(name), rng, on_heal)) for name in targets}
+        why_not = {
+            node.name: self._nodes.run(action, Hit(step.fault, node, rng, on_heal))
+            for node in map(self._world.node, targets)
+        }
         hit = [name for name in targets if why_not[name] is None]
         if hit:
             self._record_landed(number, step, hit)
@@ -317,7 +318,7 @@ class SimulatedNemesis:
             return None
         leader.gone = True
         fault = {"fault": "power-loss", "target": leader.name}
-        self.log.record_landed(len(self._steps), "power-loss", fault, [leader.name], ["ends", "forgets"])
+        self.log.record_injected(len(self._steps), "power-loss", fault, [leader.name], ["ends", "forgets"], landed=True)
         self._world.stop(leader, power=True)
         return leader.name
 

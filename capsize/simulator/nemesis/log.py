@@ -63,18 +63,6 @@ class NemesisLog:
             self._add("lost-writes", {"node": node.name, "by": cause, **names})
 
     # -- faults ------------------------------------------------------------------------------------------------------
-    def record_landed(
-        self,
-        number: int,
-        kind: str,
-        fault: Mapping[str, Any],
-        targets: Sequence[str],
-        does: Iterable[str] | None = None,
-        at_us: int | None = None,
-    ) -> None:
-        """Record a fault that needs no probe, because the simulator itself executes it."""
-        self.record_injected(number, kind, fault, targets, does, at_us)
-        self.record_probe(number, landed=True, at_us=at_us)
 
     def record_injected(
         self,
@@ -84,8 +72,10 @@ class NemesisLog:
         targets: Sequence[str],
         does: Iterable[str] | None = None,
         at_us: int | None = None,
+        *,
+        landed: bool = False,
     ) -> None:
-        """Record a fault that a core has to execute, such as a change of members."""
+        """Record a fault. One that the simulator itself executes has `landed`; a core must confirm the others."""
         event = {"id": number, "kind": kind, "fault": fault, "targets": list(targets)}
         if does is not None:
             event["does"] = sorted(does)
@@ -93,6 +83,8 @@ class NemesisLog:
         self._active[number] = self._unproven[number] = event
         for phase in ("intend", "inject"):
             self._add(kind, {**event, "phase": phase}, at_us)
+        if landed:
+            self.record_probe(number, landed=True, at_us=at_us)
 
     def record_probe(self, number: int, *, landed: bool, why: str | None = None, at_us: int | None = None) -> bool:
         """Record whether an injected fault landed; return False if that was recorded before."""
@@ -141,7 +133,7 @@ class NemesisLog:
             fault = {"fault": "messages", "type": kind, "messages": len(messages)}
             start_us = min(1000 * sent_ms for *_, sent_ms, _ in messages)
             end_us = max(1000 * (sent_ms + 1) + max(delays, default=0) for *_, sent_ms, delays in messages)
-            self.record_landed(number, "messages", fault, [f"n{node}" for node in nodes], (), start_us)
+            self.record_injected(number, "messages", fault, [f"n{node}" for node in nodes], (), start_us, landed=True)
             self.record_healed(number, end_us)
 
     # -- members -----------------------------------------------------------------------------------------------------

@@ -16,7 +16,6 @@ from capsize.simulator.world import World
 
 SLOW_SYNC_MS = (20.0, 150.0)
 DOWN, PAUSED, FROZEN, SLOW, FAILING, DAMAGED, RATE = "down", "paused", "frozen", "slow", "failing", "damaged", "rate"
-NOT_RUNNING = "is down"
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,6 +41,11 @@ class NodeFaults:
         self._repairs: dict[int, list[Callable[[], None]]] = {}
         """By node, the functions that undo its damage."""
 
+    def run(self, action: Callable[[NodeFaults, Hit], str | None], hit: Hit) -> str | None:
+        """Run an action. Only a plain kill has an effect on a node that is down: it keeps it down."""
+        keeps_down = action is NodeFaults.kill and not hit.node.gone
+        return action(self, hit) if hit.node.up or keeps_down else "is down"
+
     def _hold(self, state: str, hit: Hit, update: Callable[[SimulatedNode], object]) -> None:
         """Let a fault hold its node in a state; at its end, `update` applies what the other faults still hold."""
         self._held(state, hit.node).append(hit)
@@ -57,43 +61,26 @@ class NodeFaults:
         return self._holders.setdefault((state, node.number), [])
 
     # -- processes ---------------------------------------------------------------------------------------------------
-    def kill(self, hit: Hit) -> str | None:
-        """End the process, or keep it down if it has ended."""
-        return self._take_down(hit, power=False, reordered=False)
 
-    def cut_power(self, hit: Hit) -> str | None:
-        """End the process, and lose the last unsynced writes."""
-        return self._take_down(hit, power=True, reordered=False)
-
-    def cut_power_reordered(self, hit: Hit) -> str | None:
-        """End the process, and lose any of the unsynced writes."""
-        return self._take_down(hit, power=True, reordered="reordered" in self._world.about.accepts)
-
-    def _take_down(self, hit: Hit, *, power: bool, reordered: bool) -> str | None:
-        node = hit.node
-        if not node.up and (power or node.gone):  # it has nothing to lose
-            return NOT_RUNNING
-        self._world.stop(node, power=power, reordered=reordered)
-        node.held_down = True
+    def kill(self, hit: Hit, *, power: bool = False, reordered: bool = False) -> None:
+        """End the process. With the `power`, the last unsynced writes are lost; if `reordered`, any of them."""
+        self._world.stop(hit.node, power=power, reordered=reordered and "reordered" in self._world.about.accepts)
+        hit.node.held_down = True
         self._hold(DOWN, hit, self._start_unless_held)
-        return None
 
     def _start_unless_held(self, node: SimulatedNode) -> None:
         if not self._held(DOWN, node):
             node.held_down = False
             self._world.start(node)
 
-    def pause(self, hit: Hit) -> str | None:
+    def pause(self, hit: Hit) -> None:
         """Stop the process. A restart ends the pause."""
         node = hit.node
-        if not node.up:
-            return NOT_RUNNING
         if not node.paused:  # the earlier holders paused an earlier process
             self._held(PAUSED, node).clear()
         node.paused = True
         self._log.record_outages()
         self._hold(PAUSED, hit, partial(self._resume_unless_held, node.incarnation))
-        return None
 
     def _resume_unless_held(self, incarnation: int, node: SimulatedNode) -> None:
         if node.paused and node.incarnation == incarnation and not self._held(PAUSED, node):
@@ -103,8 +90,6 @@ class NodeFaults:
     # -- clocks ------------------------------------------------------------------------------------------------------
     def change_rate(self, hit: Hit) -> str | None:
         """Let the clock run faster or slower, within the drift that the core allows. The latest fault decides."""
-        if not hit.node.up:
-            return NOT_RUNNING
         if self._rate_of(hit.fault) == 1.0:
             return "keeps the rate of its clock"
         self._hold(RATE, hit, self._update_rate)
@@ -122,28 +107,11 @@ class NodeFaults:
         node.run_at(self._rate_of(holders[-1].fault) if holders else 1.0, self._world.now)
 
     # -- disks -------------------------------------------------------------------------------------------------------
-    def pause_disk(self, hit: Hit) -> str | None:
-        """Let syncs hang."""
-        return self._hold_disk(FROZEN, hit, self._end_disk_fault)
 
-    def slow_disk(self, hit: Hit) -> str | None:
-        """Let syncs take long."""
-        return self._hold_disk(SLOW, hit, self._end_disk_fault)
-
-    def fail_disk(self, hit: Hit) -> str | None:
-        """Let syncs fail."""
-        return self._hold_disk(FAILING, hit, self._end_disk_fault)
-
-    def kill_disk(self, hit: Hit) -> str | None:
-        """Let syncs fail. At the heal, the node restarts on a new disk with the synced data."""
-        return self._hold_disk(FAILING, hit, self._replace_disk)
-
-    def _hold_disk(self, state: str, hit: Hit, heal: Callable[[SimulatedNode], None]) -> str | None:
-        if not hit.node.up:
-            return NOT_RUNNING
-        self._hold(state, hit, heal)
+    def hold_disk(self, hit: Hit, state: str, *, replaced: bool = False) -> None:
+        """Let syncs hang, take long or fail. If `replaced`, the heal restarts the node on its synced data."""
+        self._hold(state, hit, self._replace_disk if replaced else self._end_disk_fault)
         self._update_disk(hit.node)
-        return None
 
     def _update_disk(self, node: SimulatedNode) -> None:
         node.disk.frozen, node.disk.failing = bool(self._held(FROZEN, node)), bool(self._held(FAILING, node))
@@ -160,20 +128,15 @@ class NodeFaults:
             self._world.start(node)
 
     # -- files -------------------------------------------------------------------------------------------------------
-    def tear_tail(self, hit: Hit) -> str | None:
+    def tear_tail(self, hit: Hit) -> None:
         """Restart the node with half a write at the end of a file."""
-        if not hit.node.up:
-            return NOT_RUNNING
         self._world.stop(hit.node)
         tear(hit.node.disk.data, hit.rng)
         self._world.start(hit.node)
-        return None
 
     def flip_bit(self, hit: Hit) -> str | None:
         """Restart the node with a flipped bit; it may refuse to start. Only a minority is ever damaged."""
         node = hit.node
-        if not node.up:
-            return NOT_RUNNING
         if len(self.damaged | {node.number}) * 2 >= self._count_voters():
             return "is not in the minority that may be damaged"
         self._world.stop(node)

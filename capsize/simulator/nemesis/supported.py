@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, fields
+from functools import partial
 from pathlib import Path
 
 from capsize.errors import UsageError
@@ -14,7 +15,7 @@ from capsize.nemesis.trigger import Failpoint, LogMatches, Serving
 from capsize.raft.runtime.network_conditions import NetworkConditions
 from capsize.simulator.drivers.core import About
 from capsize.simulator.members import MEMBERS_CHANGED
-from capsize.simulator.nemesis.node_faults import Hit, NodeFaults
+from capsize.simulator.nemesis.node_faults import FAILING, FROZEN, SLOW, Hit, NodeFaults
 from capsize.simulator.node import FAILPOINTS
 
 
@@ -40,17 +41,19 @@ class SimulatedFault:
 _SHAPING = ("delay_ms", "jitter_ms", "loss", "reorder", "duplicate")
 FAULTS: Mapping[str, SimulatedFault] = {
     "kill": SimulatedFault(NodeFaults.kill),
-    "power-loss": SimulatedFault(NodeFaults.cut_power),
-    "power-loss:reordered": SimulatedFault(NodeFaults.cut_power_reordered, ("seed",), accepts="reordered"),
+    "power-loss": SimulatedFault(partial(NodeFaults.kill, power=True)),
+    "power-loss:reordered": SimulatedFault(
+        partial(NodeFaults.kill, power=True, reordered=True), ("seed",), accepts="reordered"
+    ),
     "partition": SimulatedFault(fields=("shape",)),
     "shape": SimulatedFault(fields=_SHAPING),
     "messages": SimulatedFault(fields=("type", *_SHAPING)),
     "pause-process": SimulatedFault(NodeFaults.pause),
-    "pause-disk": SimulatedFault(NodeFaults.pause_disk),
-    "slow-disk": SimulatedFault(NodeFaults.slow_disk),
-    "fail-fsync": SimulatedFault(NodeFaults.fail_disk),
-    "full-disk": SimulatedFault(NodeFaults.fail_disk),
-    "dead-disk": SimulatedFault(NodeFaults.kill_disk),
+    "pause-disk": SimulatedFault(partial(NodeFaults.hold_disk, state=FROZEN)),
+    "slow-disk": SimulatedFault(partial(NodeFaults.hold_disk, state=SLOW)),
+    "fail-fsync": SimulatedFault(partial(NodeFaults.hold_disk, state=FAILING)),
+    "full-disk": SimulatedFault(partial(NodeFaults.hold_disk, state=FAILING)),
+    "dead-disk": SimulatedFault(partial(NodeFaults.hold_disk, state=FAILING, replaced=True)),
     "bit-flip": SimulatedFault(NodeFaults.flip_bit, accepts="damaged"),
     "torn-tail": SimulatedFault(NodeFaults.tear_tail, accepts="damaged"),
     "time-rate": SimulatedFault(NodeFaults.change_rate, ("rate",)),

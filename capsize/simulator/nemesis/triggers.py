@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from types import SimpleNamespace
 from typing import cast
 
 from capsize.nemesis.active import ActiveFaults
@@ -37,13 +38,6 @@ class StatusReader:
         return {node.name: node.state for node in self._world.nodes.values() if node.up}
 
 
-@dataclass(frozen=True, slots=True)
-class ClusterView:
-    """The part of `ActiveFaults` that the supported triggers use."""
-
-    admin: StatusReader
-
-
 @dataclass(frozen=True, slots=True, eq=False)
 class Watch:
     """An action that waits for a trigger."""
@@ -58,7 +52,8 @@ class Triggers:
 
     def __init__(self, world: World) -> None:
         self._world = world
-        self._cluster = cast("ActiveFaults", ClusterView(StatusReader(world)))
+        self._cluster = cast("ActiveFaults", SimpleNamespace(admin=StatusReader(world)))
+        """The supported triggers use only its `admin`."""
         self._steps = StepsDone(self._cluster, Waiter())
         self._watches: list[Watch] = []
         self._stopped = False

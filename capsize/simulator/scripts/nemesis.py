@@ -52,7 +52,9 @@ class ScriptedNemesis(SimulatedNemesis):
         """Record the start of a fault; return its number."""
         self._landed += 1
         names = [f"n{node}" for node in nodes]
-        self.log.record_landed(self._landed, kind, {"fault": kind, "target": ",".join(names), **fields}, names)
+        self.log.record_injected(
+            self._landed, kind, {"fault": kind, "target": ",".join(names), **fields}, names, landed=True
+        )
         return self._landed
 
     def record_instant_fault(self, kind: str, nodes: Iterable[int], **fields: Any) -> None:

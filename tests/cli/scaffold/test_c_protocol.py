@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import subprocess
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -44,7 +45,7 @@ def built(folder: Path, *flags: str) -> Driver:
 
 
 def test_a_node_writes_several_keys_leaves_facts_out_and_ends_without_the_others(tmp_path: Path) -> None:
-    with built(tmp_path, "-O2", "-Wall", "-Wextra", "-Werror", "-Wno-use-after-free") as core:
+    with closing(built(tmp_path, "-O2", "-Wall", "-Wextra", "-Werror", "-Wno-use-after-free")) as core:
         core.exchange([(node, 0, "boot", BOOT) for node in (1, 2, 3)])
         died, stopped, wrote, echoed, ended = core.exchange([
             (1, 1, "message", 2, "00", 4, "ff"), (2, 1, "request", "r", "read", "k", None),
@@ -57,7 +58,7 @@ def test_a_node_writes_several_keys_leaves_facts_out_and_ends_without_the_others
 
 @pytest.mark.slow
 def test_a_build_with_address_sanitizer_shows_the_stack(tmp_path: Path) -> None:
-    with built(tmp_path, "-g", "-fsanitize=address") as core, pytest.raises(CoreDied) as died:
+    with closing(built(tmp_path, "-g", "-fsanitize=address")) as core, pytest.raises(CoreDied) as died:
         core.exchange([(1, 0, "boot", BOOT), (1, 1, "message", 3, "00")])
     assert signature(died.value.output, died.value.end) == "heap-use-after-free hex"
     assert "in core_message" in str(died.value)

@@ -3,6 +3,7 @@
 import os
 import shutil
 import subprocess
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -26,7 +27,7 @@ def module(tmp_path_factory):
 
 @pytest.fixture
 def core(module):
-    with Driver(str(module)) as driver:
+    with closing(Driver(str(module))) as driver:
         boot(driver)
         yield driver
 
