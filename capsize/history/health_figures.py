@@ -50,12 +50,13 @@ class HealthFigures:
         2
         """
         health = JsonObject.of(figures.get("health"))
+        outcomes, replies = health.child("outcomes"), health.child("unknown_replies")
         return cls(
             operations=health.whole("operations"),
             keys=health.whole("keys"),
-            outcomes={kind: _counts(by) for kind, by in health.child("outcomes").items()},
-            failures=_counts(health.get("failures")),
-            unknown_replies={file: _counts(by) for file, by in health.child("unknown_replies").items()},
+            outcomes={kind: outcomes.counts(kind) for kind in outcomes},
+            failures=health.counts("failures"),
+            unknown_replies={file: replies.counts(file) for file in replies},
             faults={kind: _fault_figures(health, kind) for kind in health.child("faults")},
             wanted_rate=health.child("rate").number("wanted"),
             asked_rate=health.child("rate").number("asked"),
@@ -70,13 +71,8 @@ class HealthFigures:
         return sum(by["ok"] for by in self.outcomes.values())
 
 
-def _counts(value: object) -> Counter[str]:
-    counts = JsonObject.of(value)
-    return Counter({name: counts.whole(name) or 0 for name in counts})
-
-
 def _fault_figures(health: JsonObject, kind: str) -> FaultFigures:
-    counts = _counts(health.child("faults")[kind])
+    counts = health.child("faults").counts(kind)
     return FaultFigures(
         counts["intended"],
         counts["landed"],

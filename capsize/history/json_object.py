@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Mapping
 from functools import cache
 from typing import Any, TypeVar, get_type_hints
@@ -44,6 +45,11 @@ class JsonObject(dict[str, Any]):
 
     def texts(self, name: str) -> list[str]:
         return [str(item) for item in self.array(name)]
+
+    def counts(self, name: str) -> Counter[str]:
+        """Return an object of whole numbers."""
+        counts = self.child(name)
+        return Counter({key: counts.whole(key) or 0 for key in counts})
 
     def children(self, name: str) -> list[JsonObject]:
         """Return the objects in an array."""

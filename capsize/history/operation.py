@@ -16,7 +16,6 @@ Value = Union[Scalar, tuple["Value", ...]]  # noqa: UP007 (a name in quotes cann
 """JSON values made hashable: arrays are tuples, objects are `Unordered`."""
 
 Outcome = Literal["ok", "fail", "info"]
-EventType = Literal["invoke", "ok", "fail", "info"]
 OUTCOMES: tuple[Outcome, ...] = ("ok", "fail", "info")
 OK, FAIL, INFO = 0, 1, 2
 """The outcomes in the columns of a history: their indexes in `OUTCOMES`."""

@@ -77,7 +77,7 @@ class TraceEvent:
     """One event of one node. The attributes are named as in the file.
 
     There are two readers. `parse_trace` is strict and reads a whole trace, so `state` is complete although the file
-    holds only the changes. `tolerant.read_event` reads one event by itself: `state` has only what that event `shows`,
+    holds only the changes. `read_event` reads one event by itself: `state` has only what that event `shows`,
     and `mono` is on the clock of the run.
     """
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from capsize.trace.events import TraceEvent
-from capsize.trace.reader import MAX_LINES, events_between, message_event
+from capsize.trace.reader import MAX_LINES
 from capsize.trace.replay import LATEST
 from capsize.trace.seeking_reader import Traces
 from capsize.trace.single_event import read_event
@@ -21,20 +21,12 @@ class Trail:
     def __init__(self, traces: Traces) -> None:
         self.traces = traces
 
-    def of(self, node: str, start_ns: int, end_ns: int) -> list[TraceEvent]:
-        """Return a node's events in a period."""
-        files, origin = self.traces.files.get(node), self.traces.origin
-        if not files or origin is None:
-            return []
-        events = events_between({node: files}, origin + start_ns, origin + end_ns, self.traces.shifts)
-        return [read_event(event, event["mono"] - origin) for event in events]
-
     def before(self, event: TraceEvent, wanted: Wanted, within_ns: int = FAR_NS) -> TraceEvent | None:
         """Return the node's last wanted event before this one."""
         for reach_ns in (SAME_INSTANT, NEAR_NS, SECOND_NS, FAR_NS):
             if reach_ns > within_ns:
                 break
-            near = self.of(event.node, event.at_ns - reach_ns, event.at_ns)
+            near = self.traces.between(event.at_ns - reach_ns, event.at_ns, node=event.node)
             if len(near) >= MAX_LINES:  # the end of the period was not read
                 break
             if earlier := [other for other in near if other.order < event.order and wanted(other)]:
@@ -47,20 +39,14 @@ class Trail:
 
     def after(self, event: TraceEvent, wanted: Wanted) -> TraceEvent | None:
         """Return the node's next wanted event, within a second."""
-        near = self.of(event.node, event.at_ns, event.at_ns + SECOND_NS)
+        near = self.traces.between(event.at_ns, event.at_ns + SECOND_NS, node=event.node)
         return next((other for other in near if other.order > event.order and wanted(other)), None)
 
     def sending(self, arrival: TraceEvent) -> TraceEvent | None:
         """Return the event in which the message of an arrival was sent."""
-        sender, name = map(arrival.message.text, ("from", "id"))
-        if not name or sender not in self.traces.files:
-            return None
-        offset_ns = self.traces.offset_ns(sender)
-        event = message_event(self.traces.files[sender], "send", name, arrival.at_ns - offset_ns)
-        return None if event is None else read_event({**event, "node": sender}, event["mono"] + offset_ns)
+        return self.traces.find_message(arrival.message.text("from"), "send", arrival.message.text("id"), arrival.at_ns)
 
     def came_before(self, arrival: TraceEvent, sent: TraceEvent) -> bool:
         """Return whether the message of an arrival had reached its node before: a network may repeat it much later."""
-        node, name = arrival.node, arrival.message.text("id")
-        first = message_event(self.traces.files.get(node, ()), "recv", name, sent.at_ns - self.traces.offset_ns(node))
-        return first is not None and read_event(first).order < arrival.order
+        first = self.traces.find_message(arrival.node, "recv", arrival.message.text("id"), sent.at_ns)
+        return first is not None and first.order < arrival.order

@@ -57,11 +57,14 @@ class Traces:
         """Return those events of an anomaly whose time in the run is known."""
         return [read_event(event, at_ns) for event in recorded if (at_ns := self.time_ns(event)) is not None]
 
-    def between(self, start_ns: int, end_ns: int, words: Iterable[str] = ()) -> list[TraceEvent]:
+    def between(
+        self, start_ns: int, end_ns: int, words: Iterable[str] = (), *, node: str | None = None
+    ) -> list[TraceEvent]:
         """Return the events of a period of the run, in order of time; with `words`, of the lines that have one."""
         if self.origin is None:
             return []
-        events = events_between(self.files, self.origin + start_ns, self.origin + end_ns, self.shifts, words)
+        files = self.files if node is None else {node: self.files.get(node, ())}
+        events = events_between(files, self.origin + start_ns, self.origin + end_ns, self.shifts, words)
         return [read_event(event, event["mono"] - self.origin) for event in events]
 
     def whole_run(self, words: Iterable[str]) -> list[TraceEvent]:
@@ -76,17 +79,18 @@ class Traces:
         replay = self.replays.get(event.node)
         return replay.at((event.at_ns, event.inc, event.lc)).term if replay else None
 
+    def find_message(self, node: str, word: str, message: str, near_ns: int) -> TraceEvent | None:
+        """Return a node's first "send" or "recv" of a message, whose other end is at `near_ns`; None if unknown."""
+        offset_ns = self.offset_ns(node)
+        event = message_event(self.files.get(node, ()), word, message, near_ns - offset_ns) if message else None
+        return None if event is None else read_event({**event, "node": node}, event["mono"] + offset_ns)
+
     def other_end(self, mark: Mark) -> Mark | None:
         """Return the first arrival of a message that is sent, or the sending of one that arrives; None if unknown."""
-        if not mark.message or mark.peer not in self.files:
-            return None
-        word, offset_ns = "recv" if mark.kind == "send" else "send", self.offset_ns(mark.peer)
-        event = message_event(self.files[mark.peer], word, mark.message, mark.at_ns - offset_ns)
-        if event is None:
-            return None
         from capsize.trace.marks import mark_of
 
-        return mark_of(read_event({**event, "node": mark.peer}, event["mono"] + offset_ns), mark.rank)
+        event = self.find_message(mark.peer, "recv" if mark.kind == "send" else "send", mark.message, mark.at_ns)
+        return None if event is None else mark_of(event, mark.rank)
 
     @cached_property
     def replays(self) -> dict[str, Replay]:

@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-import os
 import stat
 import sys
 from collections.abc import Callable, Generator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
-from pathlib import Path, PosixPath
+from pathlib import Path
 from typing import Any
 
 from capsize.errors import UsageError, in_words, line_of
+from capsize.history.formats.joined import StandIn
 
 STDIN = "-"
 
@@ -24,28 +24,6 @@ class Input:
     notes: tuple[str, ...] = ()
     notes_if_invalid: tuple[str, ...] = ()
     refusal: str | None = None
-
-
-class Piped(PosixPath):
-    """The name of a pipe. Readers open a file several times, so its content is in the file `copy`."""
-
-    copy: Path | None = None
-
-    def open(self, *args: Any, **kwargs: Any) -> Any:
-        """Open the copy."""
-        return (self.copy or Path(self)).open(*args, **kwargs)
-
-    def stat(self, *, follow_symlinks: bool = True) -> os.stat_result:
-        """Return the status of the copy."""
-        return (self.copy or Path(self)).stat(follow_symlinks=follow_symlinks)
-
-    def exists(self, **_: Any) -> bool:
-        """Return True if there is a copy."""
-        return (self.copy or Path(self)).exists()
-
-    def is_file(self, **_: Any) -> bool:
-        """Return True if there is a copy."""
-        return (self.copy or Path(self)).is_file()
 
 
 @contextmanager
@@ -64,7 +42,8 @@ def _is_pipe(path: Path) -> bool:
         return False
 
 
-def _copied(path: Path, stack: ExitStack) -> Piped:
+def _copied(path: Path, stack: ExitStack) -> Path:
+    """Return a stand-in for a copy of a pipe: readers open a file several times."""
     import shutil
     import tempfile
 
@@ -76,8 +55,8 @@ def _copied(path: Path, stack: ExitStack) -> Piped:
         copy.flush()
     except OSError as error:
         raise UsageError(f"{path}: cannot be copied into a temporary file: {error.strerror}") from None
-    piped = Piped(path)
-    piped.copy = Path(copy.name)
+    piped = StandIn(path)
+    piped.files = (Path(copy.name),)
     return piped
 
 

@@ -7,7 +7,7 @@ import sys
 import time
 from collections.abc import Callable
 from contextlib import redirect_stdout
-from dataclasses import dataclass, replace
+from dataclasses import asdict, dataclass, replace
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -148,7 +148,7 @@ class PathResult:
         if self.notes:
             figures["notes"] = list(self.notes)
         if self.kinds:
-            figures["read_as"] = [kind.to_json() for kind in self.kinds]
+            figures["read_as"] = list(map(asdict, self.kinds))
         if self.report is not None:
             figures["report"] = str(self.report)
         return data | figures | {"verdict": self.verdict.to_json()}
@@ -175,14 +175,15 @@ class PathResult:
 class Request:
     """The options of `capsize check` that say how to read and to check."""
 
-    model: str
-    level: str
-    checker: str
-    format: str
-    chosen: Chosen | None
-    budget: Budget | None
-    time_limit_s: float | None
-    alone: bool
+    model: str = ""
+    level: str = ""
+    checker: str = ""
+    format: str = ""
+    chosen: Chosen | None = None
+    budget: Budget | None = None
+    time_limit_s: float | None = None
+    alone: bool = True
+    """A file that is checked alone must have the fields that `chosen` names."""
     finds_causes: bool = True
 
     @property
@@ -225,27 +226,19 @@ class _Unexplained(Exception):
 def analyze_path(
     path: Path,
     *,
-    model: str = "",
-    level: str = "",
-    checker: str = "",
-    format: str = "",
-    chosen: Chosen | None = None,
-    budget: Budget | None = None,
-    time_limit_s: float | None = None,
-    alone: bool = True,
     explains: bool = True,
-    finds_causes: bool = True,
     on_verdict: OnVerdict | None = None,
     progress: Progress | None = None,
+    **options: Any,
 ) -> PathResult:
-    """Check one file or run. Errors are returned in the result, not raised.
+    """Check one file or run with the `options` of a `Request`. Errors are returned in the result, not raised.
 
     The history of a run is checked as the whole run, unless `model`, `level` or `checker` ask for something else.
-    If the file is checked `alone`, it must have the fields that `chosen` names.
     Without `explains`, the result of an invalid history has only its verdict; without `finds_causes`, it lacks
     only the possible causes.
     """
-    request = Request(model, level, checker, format, chosen, budget, time_limit_s, alone, finds_causes)
+    request = Request(**options)
+    model, checker = request.model, request.checker
     first: list[PathResult] = []  # it has the times when the verdict was first known
 
     def take(result: PathResult) -> None:
@@ -261,7 +254,7 @@ def analyze_path(
         run = path if path.is_dir() else run_of(path)
         if path.is_dir() and ":" in model and not checker and same_class(model, _workload_of(path)):
             request = replace(request, model="", checker=model)
-        as_usual = chosen is None and not request.model and not level
+        as_usual = request.chosen is None and not request.model and not request.level
         if run is not None and (
             path.is_dir() or (as_usual and (not checker or same_class(checker, _workload_of(run))))
         ):

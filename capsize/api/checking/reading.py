@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Any
 
 import numpy as np
 
@@ -31,10 +30,6 @@ class Kind:
     count: int
     line: int
     example: str
-
-    def to_json(self) -> dict[str, Any]:
-        """Return the kind for --json."""
-        return {name: getattr(self, name) for name in self.__slots__}
 
 
 def kinds_in(history: History) -> tuple[Kind, ...]:

@@ -143,7 +143,7 @@ def _election(won: TraceEvent, trail: Trail) -> list[TraceEvent]:
         return []
     votes = [
         event
-        for event in trail.of(won.node, began.at_ns, won.at_ns)
+        for event in trail.traces.between(began.at_ns, won.at_ns, node=won.node)
         if event.ev == "recv" and event.msg.get("type") in ("RVR", "PVR") and began.order < event.order < won.order
     ]
     return [began, *votes[-MAX_VOTES:]]
@@ -153,7 +153,7 @@ def _effect(applied: TraceEvent, trail: Trail) -> Iterator[str]:
     """Yield whether an entry changed its node's data, and how many of those that were applied with it did."""
     if applied.ev != "apply" or not applied.indices:
         return
-    same_instant = trail.of(applied.node, applied.at_ns, applied.at_ns)
+    same_instant = trail.traces.between(applied.at_ns, applied.at_ns, node=applied.node)
     batch = next((event for event in same_instant if event.order == applied.order), None)
     before = trail.before(applied, lambda event: event.ev in ("apply", "snapshot_installed", *STARTS))
     if batch is None or before is None or not all(hashes := [before.hashes[-1], *batch.hashes]):

@@ -141,11 +141,7 @@ class KnownPoints:
         """Return what `to_json` wrote; a field of the wrong type counts as missing."""
         stored = JsonObject.of(data)
         parts = (stored.child(name) for name in ("causes", "kills", "power_losses"))
-        return cls(_counts(stored.child("seen")), *({key: _counts(part.child(key)) for key in part} for part in parts))
-
-
-def _counts(stored: JsonObject) -> Counter[str]:
-    return Counter({key: stored.whole(key) or 0 for key in stored})
+        return cls(stored.counts("seen"), *({key: part.counts(key) for key in part} for part in parts))
 
 
 def _summed(one: Mapping[str, Counter[str]], other: Mapping[str, Counter[str]]) -> dict[str, Counter[str]]:

@@ -15,6 +15,7 @@ Its reader gives blocks of `Events` to a `Pairing`, or complete operations to `H
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from contextlib import suppress
 from importlib import import_module
 from pathlib import Path
@@ -85,19 +86,15 @@ def read_history(
 
             return salvage_jsonl(path, problems)
         if chosen is not None and chosen.function is not None:
-            history = _read_converted(path, format, chosen)
+            from capsize.history.formats.table.user_function import read_converted
+
+            history = read_converted(path, chosen, as_lines=format == LINES)
         elif format is None:
             history = _read_recognised(path, chosen)
         else:
             history = _read_chosen(format, path, chosen)
         history.options = () if chosen is None else chosen.options
         return history
-
-
-def _read_converted(path: Path, format: str | None, chosen: Chosen) -> History:
-    from capsize.history.formats.table.user_function import read_converted
-
-    return read_converted(path, chosen, as_lines=format == LINES)
 
 
 def _read_recognised(path: Path, chosen: Chosen | None) -> History:
@@ -117,18 +114,13 @@ def _read_recognised(path: Path, chosen: Chosen | None) -> History:
 def _read_chosen(format: str, path: Path, chosen: Chosen | None) -> History:
     if format == LINES:
         raise UsageError(f"--format: {LINES} gives the lines of a file to a function; add --read FILE.py:convert")
-    if chosen is None:
-        return _read(format, path)
-    format = "json" if format == "capsize" else format
-    if format not in WITH_FIELDS:
+    if chosen is not None and format == "capsize":
+        format = "json"
+    if chosen is not None and format not in WITH_FIELDS:
         raise UsageError(f"--field, --word: {path} is in the format {format}, whose fields have fixed names")
-    return _read(format, path, chosen)
-
-
-def _read(format: str, path: Path, *chosen: Chosen) -> History:
     module, _, function = FORMATS[format].partition(":")
-    history: History = getattr(import_module(f"{__name__}.{module}"), function)(path, *chosen)
-    return history
+    read: Callable[..., History] = getattr(import_module(f"{__name__}.{module}"), function)
+    return read(path) if chosen is None else read(path, chosen)
 
 
 def recognise(path: Path, chosen: Chosen | None = None, *, known_names: bool = False) -> str:

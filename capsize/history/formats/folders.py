@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from itertools import islice
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -43,9 +43,9 @@ def histories_in(path: Path, chosen: Chosen | None = None) -> list[Path]:
     from capsize.history.formats.etcd_report import OPERATIONS
 
     histories: list[Path] = []
-    for folder, inner, files in _walk(path):
-        history = _history_of_jepsen(files)
-        if history:
+    for top, inner, files in os.walk(path):
+        folder = Path(top)
+        if history := _history_of_jepsen(files):
             histories.append(folder / history)
             inner.clear()
             continue
@@ -116,9 +116,3 @@ def _has_operations(path: Path, chosen: Chosen | None) -> bool:
         return True
     names = [str(name) for name, _ in columns_of([record for record in first if isinstance(record, dict)])]
     return is_header(names, chosen) or len(_PARTS_OF_OPERATIONS.intersection(map(part_of, names))) >= 3
-
-
-def _walk(path: Path) -> Iterator[tuple[Path, list[str], list[str]]]:
-    """Path.walk, which Python 3.11 lacks."""
-    for folder, inner, files in os.walk(path):
-        yield Path(folder), inner, files

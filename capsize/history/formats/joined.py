@@ -8,26 +8,33 @@ from pathlib import Path, PosixPath
 from typing import Any
 
 
-class Joined(PosixPath):
-    """The folder of some `files`. Opening it opens the first one, which shows their format."""
+class StandIn(PosixPath):
+    """A name for other `files`. Readers take it for the first one, which shows their format."""
 
     files: Sequence[Path] = ()
 
+    @property
+    def _first(self) -> Path:
+        return self.files[0] if self.files else Path(self)
+
     def open(self, *args: Any, **kwargs: Any) -> Any:
-        """Open the first file."""
-        return self.files[0].open(*args, **kwargs)
+        return self._first.open(*args, **kwargs)
 
     def stat(self, *, follow_symlinks: bool = True) -> os.stat_result:
-        """Return the status of the first file."""
-        return (self.files[0] if self.files else Path(self)).stat(follow_symlinks=follow_symlinks)
+        return self._first.stat(follow_symlinks=follow_symlinks)
+
+    def exists(self, **_: Any) -> bool:
+        return self._first.exists()
 
     def is_file(self, **_: Any) -> bool:
-        """Return whether the first file exists."""
-        return (self.files[0] if self.files else Path(self)).is_file()
+        return self._first.is_file()
 
     def is_dir(self, **_: Any) -> bool:
-        """Return False: readers take it for a file."""
-        return not self.files and Path(self).is_dir()
+        return self._first.is_dir()
+
+
+class Joined(StandIn):
+    """The folder of several files that are one history."""
 
 
 def joined(files: Sequence[Path]) -> Path:

@@ -8,10 +8,8 @@ from collections.abc import Generator, Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
-import orjson
-
 from capsize.errors import HistoryError
-from capsize.history.formats.blocks import blocks_of_lines, in_blocks, parse_json, refuse_constant, text_of
+from capsize.history.formats.blocks import blocks_of_lines, in_blocks, parse_lines, refuse_constant, text_of
 from capsize.history.formats.mapping.field_names import part_of
 from capsize.history.formats.mapping.omissions import Omissions
 from capsize.history.formats.mapping.options import NOTHING_CHOSEN, Chosen, blank, option
@@ -44,25 +42,13 @@ def json_blocks(path: Path, chosen: Chosen, omitted: Omissions) -> Iterator[Bloc
     """
     blocks = blocks_of_lines(path)
     for line, block in blocks:
-        if (objects := _one_a_line(block)) is not None and (line > 1 or len(objects) > 1):
+        if block.startswith(b"{") and (objects := parse_lines(block)) and (line > 1 or len(objects) > 1):
             yield range(line, line + len(objects)), objects
             continue
         text = _Text(path, b"".join([block, *(rest for _, rest in blocks)]), line)
         for values in in_blocks(text.records(chosen, omitted) if line == 1 else text.values(0, omitted)):
             lines, items = zip(*values, strict=True)
             yield lines, items
-
-
-def _one_a_line(block: bytes) -> list[Any] | None:
-    """Return the objects of a block if each line has one."""
-    body = block.rstrip()
-    if not body.startswith(b"{"):
-        return None
-    try:
-        objects: list[Any] = parse_json(b"[" + body.replace(b"\n", b",") + b"]")
-    except orjson.JSONDecodeError:
-        return None
-    return objects if len(objects) == body.count(b"\n") + 1 else None
 
 
 class _Text:

@@ -18,7 +18,7 @@ from capsize.history.assembly.own_events import Event, add_events
 from capsize.history.assembly.pairing import Events, Pairing
 from capsize.history.columns import History
 from capsize.history.extras import dump_json
-from capsize.history.formats.blocks import blocks_of_lines, in_blocks, parse_json, parse_object
+from capsize.history.formats.blocks import blocks_of_lines, in_blocks, parse_json, parse_lines, parse_object
 from capsize.history.operation import NEMESIS, Operation
 from capsize.history.store import HISTORY, HISTORY_HEADER
 from capsize.history.versions import check_version
@@ -99,11 +99,8 @@ def _is_cut(rest: bytes) -> bool:
 
 def _parse_block(pairing: Pairing, first_line: int, block: bytes) -> tuple[Sequence[int], list[Event]]:
     """Return the numbers of the lines that are not blank, and their objects. Raises HistoryError."""
-    body = block.rstrip(b"\n")
-    with suppress(orjson.JSONDecodeError):  # all lines at once, if each has one object
-        objects: list[Event] = parse_json(b"[" + body.replace(b"\n", b",") + b"]")
-        if len(objects) == body.count(b"\n") + 1 and set(map(type, objects)) == {dict}:
-            return range(first_line, first_line + len(objects)), objects
+    if (objects := parse_lines(block)) and set(map(type, objects)) == {dict}:
+        return range(first_line, first_line + len(objects)), objects
     numbers, objects = list[int](), []
     for number, line in enumerate(block.split(b"\n"), first_line):
         if not line.strip():
