@@ -16,6 +16,7 @@ import numpy as np
 
 from capsize.checker.budget import Budget
 from capsize.checker.checker import not_across_rollbacks, rollbacks_in
+from capsize.checker.explain.anomalies.phrases import client
 from capsize.checker.models.model import plain
 from capsize.checker.transactions.anomalies import NO_ORDER, Explainer
 from capsize.checker.transactions.decide import Isolation
@@ -127,8 +128,7 @@ class TransactionChecker:
 def _answered_otherwise(history: History, table: Transactions) -> Iterator[Anomaly]:
     for row in table.answered_otherwise[:MAX_EACH]:
         op = history[row]
-        client = f"Client p{op.process}{f' on {op.node}' if op.node else ''}"
-        because = f"{client} sent {plain(op.value)}, but got the answer {plain(op.result)}."
+        because = f"Client {client(op)} sent {plain(op.value)}, but got the answer {plain(op.result)}."
         yield Anomaly("wrong-echo", (because,), (op,))
 
 
@@ -168,10 +168,8 @@ def _cycles(explainer: Explainer, decided: Isolation, levels: Iterable[Level]) -
     cycles: dict[str, Anomaly] = {}
     for level in levels:
         anomaly = _cycle(explainer, decided, level)
-        if anomaly is not None and len(anomaly.because) < len(cycles.get(anomaly.name, anomaly).because) + (
-            anomaly.name not in cycles
-        ):
-            cycles[anomaly.name] = anomaly
+        if anomaly is not None:
+            cycles[anomaly.name] = min(cycles.get(anomaly.name, anomaly), anomaly, key=lambda each: len(each.because))
     return cycles
 
 
@@ -184,7 +182,7 @@ def _cycle(explainer: Explainer, decided: Isolation, level: Level) -> Anomaly | 
         cycle = ignored_cycle(commits, level.name)
         if cycle:
             return explainer.of_cycle(cycle, level)
-        known = Edges.joined([decided.edges("weak").only([WW, WR]), commits.edges.only([KNOWN])])
+        known = Edges.joined([decided.weak.only([WW, WR]), commits.edges.only([KNOWN])])
         kinds = list(decided.forbidden(Level("read-committed", level.order), known))
     else:
         kinds = list(decided.certain(level))

@@ -11,7 +11,7 @@ Real time needs no edges of its own: see `forbidden_cycles`.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from functools import cached_property
 
@@ -20,14 +20,12 @@ import numpy as np
 from capsize.checker.transactions.causal_levels import Commits, accesses_of
 from capsize.checker.transactions.causal_past import Accesses
 from capsize.checker.transactions.edges import (
-    KINDS,
     KNOWN,
     RW,
     SESSION,
     WR,
     WW,
     Edges,
-    Open,
     Readers,
     Successors,
     data_edges,
@@ -68,7 +66,6 @@ class Isolation:
             self.contradictions[LOST_UPDATE] = list(self.successors.lost)
         self.holds: dict[Level, bool | None] = {}
         self.proofs: dict[Level, Forbidden] = {}  # refuted by a cycle of inferred edges
-        self._edges: dict[str, Edges] = {}
         self._commits: dict[Order, Commits] = {}
         self._decide()
 
@@ -123,17 +120,22 @@ class Isolation:
 
     # --- edges ---
 
-    def edges(self, which: str) -> Edges:
-        """Return cached edges: "data" if no update may be lost, "weak" if it may, "acknowledged" or "session"."""
-        if which not in self._edges:
-            made = {
-                "data": lambda: data_edges(self.versions, self.successors, self.readers),
-                "weak": lambda: weak_edges(self.versions, self.unforced, self.readers),
-                "acknowledged": lambda: acknowledged_edges(self.table),
-                "session": lambda: session_edges(self.table, self.versions.committed),
-            }
-            self._edges[which] = made[which]()
-        return self._edges[which]
+    @cached_property
+    def _data(self) -> Edges:
+        return data_edges(self.versions, self.successors, self.readers)
+
+    @cached_property
+    def weak(self) -> Edges:
+        """The edges if updates may be lost."""
+        return weak_edges(self.versions, self.unforced, self.readers)
+
+    @cached_property
+    def _acknowledged_edges(self) -> Edges:
+        return acknowledged_edges(self.table)
+
+    @cached_property
+    def _sessions(self) -> Edges:
+        return session_edges(self.table, self.versions.committed)
 
     # --- levels ---
 
@@ -141,7 +143,7 @@ class Isolation:
         """Return whether `level` holds; None if the order of unseen versions leaves it open."""
         if level.name in BY_KNOWLEDGE:
             return self.commits(level.order).has(level.name)
-        if not self._consistent(self.certain(level)):
+        if not _absent(self.certain(level)):
             return False
         if level.name in ("read-uncommitted", "read-committed") or not self.order_of(level).open:
             return True
@@ -150,7 +152,7 @@ class Isolation:
     def commits(self, order: Order) -> Commits:
         """Return the order of commits that the levels `BY_KNOWLEDGE` need, with this order of clients."""
         if order not in self._commits:
-            written = self.edges("weak").only([WW, WR])
+            written = self.weak.only([WW, WR])
             base, nodes = self._with_order(written, order)
             self._commits[order] = Commits(self.versions, self._accesses, order, base, nodes)
         return self._commits[order]
@@ -159,11 +161,6 @@ class Isolation:
     def _accesses(self) -> Accesses:
         return accesses_of(self.versions)
 
-    @staticmethod
-    def _consistent(kinds: Iterable[Forbidden]) -> bool:
-        """Return whether all of these cycles are absent."""
-        return all(forbidden.absent for forbidden in kinds)
-
     def order_of(self, level: Level) -> Successors:
         """Return the order of versions that holds under `level`; `prefix` allows lost updates."""
         return self.unforced if level.name == "prefix" else self.successors
@@ -171,17 +168,20 @@ class Isolation:
     def certain(self, level: Level) -> Iterator[Forbidden]:
         """Yield the cycles that `level` forbids, among the edges that do not depend on unseen versions."""
         if level.name == "read-uncommitted":
-            return self.forbidden(level, self.edges("acknowledged"), self.table.outcome == OK)
+            return self.forbidden(level, self._acknowledged_edges, self.table.outcome == OK)
         if level.name == "read-committed":
-            return self.forbidden(level, self.edges("weak").only([WW, WR]))
-        return self.forbidden(level, self.edges("weak" if level.name == "prefix" else "data"))
+            return self.forbidden(level, self.weak.only([WW, WR]))
+        return self.forbidden(level, self._certain_edges(level))
+
+    def _certain_edges(self, level: Level) -> Edges:
+        return self.weak if level.name == "prefix" else self._data
 
     def forbidden(self, level: Level, edges: Edges, committed: Flags | None = None) -> Iterator[Forbidden]:
         """Yield the cycles that `level` forbids, among `edges` and those of the level's order."""
         table, nodes = self.table, self.table.count
         included = self.versions.committed if committed is None else committed
         if level.order == "session":
-            order = self.edges("session") if committed is None else session_edges(table, committed)
+            order = self._sessions if committed is None else session_edges(table, committed)
             edges = Edges.joined([edges, order])
         elif level.order == "key":
             order, more = key_time_edges(table, included)
@@ -205,7 +205,7 @@ class Isolation:
 
     def _some_order(self, level: Level) -> bool | None:
         """Search an order of the unseen versions that explains every read; return None if the search gives up."""
-        edges, nodes = self._ordered(level)
+        edges, nodes = self._with_order(self._certain_edges(level), level.order)
         if self._in_order_of_time(level) or self._in_probable_order(level, edges, nodes):
             return True
         if self.table.count > (MAX_OPEN if level == self._asked else MAX_OPEN_OTHERS):
@@ -221,12 +221,8 @@ class Isolation:
         """
         if not self.table.timed:
             return False
-        order, (returned, called) = self.order_of(level), self._used
-        chosen = [
-            replace(item, parts=tuple(sorted(item.parts, key=lambda part: returned[part[0]] + called[part[-1]])))
-            for item in order.open
-        ]
-        return self._consistent(self.forbidden(level, self._in_order(order, chosen)))
+        returned, called = self._used
+        return _absent(self._in_order(level, lambda part: returned[part[0]] + called[part[-1]]))
 
     @cached_property
     def _used(self) -> tuple[list[int], list[int]]:
@@ -244,7 +240,7 @@ class Isolation:
         commits = self.commits("" if level.order == "key" else level.order)
         edges = Edges.joined([edges, commits.edges.only([KNOWN])])
         if level.name == "consistent-view":  # it allows cycles with several `RW` edges
-            edges = edges.only([kind for kind in range(KINDS) if kind != RW])
+            edges = edges.take(edges.kind != RW)
         near = np.concatenate([commits.order, np.arange(self.table.count, nodes)])
         if level.name in IN_TWO:
             source, target = in_two(level, edges, nodes)
@@ -252,19 +248,14 @@ class Isolation:
         else:
             source, target = edges.source, edges.target
         found = Graph(len(near), target, source).order_near(near)
-        return found is not None and self._consistent(self._in_this_order(level, found))
+        return found is not None and _absent(self._in_this_order(level, found))
 
     def _in_this_order(self, level: Level, nodes: Ints) -> Iterator[Forbidden]:
         """Yield the cycles that `level` forbids if unseen versions were written in the order of `nodes`."""
-        order, two = self.order_of(level), level.name in IN_TWO
         rank = np.zeros(len(nodes), dtype=np.int64)
         rank[nodes] = np.arange(len(nodes))
-        rank = rank[1::2] if two else rank
-        chosen = [
-            replace(item, parts=tuple(sorted(item.parts, key=lambda part: rank[self._owner(part)])))
-            for item in order.open
-        ]
-        return self.forbidden(level, self._in_order(order, chosen))
+        rank = rank[1::2] if level.name in IN_TWO else rank
+        return self._in_order(level, lambda part: int(rank[self.versions.owner[part[0]]]))
 
     def _search(self, level: Level, inference: Inference, edges: Edges) -> bool | None:
         """Add all edges that follow; if two versions are still unordered, try both orders."""
@@ -274,7 +265,7 @@ class Isolation:
                 self.proofs[level] = Forbidden(known.edges, known.graph.nodes, *inference.ends(known.edges), None, None)
             return False
         kinds = list(self._in_this_order(level, known.graph.order))
-        if self._consistent(kinds):
+        if _absent(kinds):
             return True
         cycle = next(forbidden.smallest(1) for forbidden in kinds if not forbidden.absent)
         pair = inference.undecided(known, cycle)
@@ -292,34 +283,25 @@ class Isolation:
                 return True
         return None if None in answers else False
 
-    def _owner(self, part: tuple[int, ...]) -> int:
-        return int(self.versions.owner[part[0]])
-
-    def _ordered(self, level: Level) -> tuple[Edges, int]:
-        """Return all certain edges, including those of the level's order, and the number of nodes."""
-        return self._with_order(self.edges("weak" if level.name == "prefix" else "data"), level.order)
-
     def _with_order(self, edges: Edges, order: Order) -> tuple[Edges, int]:
         """Add the edges of an order of clients; return also the number of nodes, because real time needs some."""
         if not order:
             return edges, self.table.count
         if order == "session":
-            return Edges.joined([edges, self.edges("session")]), self.table.count
+            return Edges.joined([edges, self._sessions]), self.table.count
         table = self.table if order == "key" else replace(self.table, key=np.zeros_like(self.table.key))
         time, more = key_time_edges(table, self.versions.committed)
         if order == "strong":
-            time = Edges.joined([replace(time, key=np.full_like(time.key, -1)), self.edges("session")])
+            time = Edges.joined([replace(time, key=np.full_like(time.key, -1)), self._sessions])
         return Edges.joined([edges, time]), self.table.count + more
 
-    def _in_order(self, order: Successors, chosen: list[Open]) -> Edges:
-        """Return all edges if the open versions have the order `chosen`."""
-        after, first = order.after.copy(), order.first.copy()
-        for item in chosen:
-            last = item.tail
-            for part in item.parts:
-                if last >= 0:
-                    after[last] = part[0]
-                else:
-                    first[item.key] = part[0]
-                last = part[-1]
-        return data_edges(self.versions, Successors(after, first, (), ()), self.readers)
+    def _in_order(self, level: Level, rank: Callable[[tuple[int, ...]], int]) -> Iterator[Forbidden]:
+        """Yield the cycles that `level` forbids if the parts of unseen versions were written in the order of `rank`."""
+        order = self.order_of(level)
+        chosen = (replace(item, parts=tuple(sorted(item.parts, key=rank))) for item in order.open)
+        edges = data_edges(self.versions, Successors(*order.followed_by(chosen), (), ()), self.readers)
+        return self.forbidden(level, edges)
+
+
+def _absent(kinds: Iterable[Forbidden]) -> bool:
+    return all(forbidden.absent for forbidden in kinds)

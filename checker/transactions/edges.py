@@ -7,7 +7,7 @@ write of b.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
@@ -19,7 +19,6 @@ from capsize.checker.transactions.versions import Versions
 from capsize.history.columns import OK
 
 WW, WR, RW, SESSION, TIME, KNOWN = range(6)
-KINDS = 6
 MAX_PAIRS = 200_000
 """Edges of one key from the readers of its last known version to the writers of unseen ones."""
 
@@ -48,7 +47,10 @@ class Edges:
 
     def only(self, kinds: Sequence[int]) -> Edges:
         """Return the edges of some kinds."""
-        chosen = np.isin(self.kind, kinds)
+        return self.take(np.isin(self.kind, kinds))
+
+    def take(self, chosen: Flags) -> Edges:
+        """Return the edges of a mask."""
         return Edges(self.source[chosen], self.target[chosen], self.kind[chosen], self.key[chosen])
 
 
@@ -73,16 +75,25 @@ class Successors:
     open: tuple[Open, ...]
     lost: tuple[tuple[int, int], ...]
 
+    def followed_by(self, chosen: Iterable[Open]) -> tuple[Ints, Ints]:
+        """Return `after` and `first` if the parts of these keys follow each other as they are listed."""
+        after, first = self.after.copy(), self.first.copy()
+        for item in chosen:
+            last = item.tail
+            for part in item.parts:
+                if last >= 0:
+                    after[last] = part[0]
+                else:
+                    first[item.key] = part[0]
+                last = part[-1]
+        return after, first
+
 
 def successors_of(versions: Versions) -> Successors:
     """Return the order of versions that holds if lost updates are forbidden."""
     after, first = versions.after.copy(), versions.first.copy()
     blocks = np.arange(len(after))
-    placed = np.zeros(len(after), dtype=bool)  # right behind another one, or first
-    placed[after[after >= 0]] = True
-    placed[first[first >= 0]] = True
-    lists = np.zeros(len(versions.end), dtype=bool)
-    lists[list(versions.table.chain)] = True
+    placed, lists = versions.placed(), versions.is_list
     # A list's unseen block follows its base only if that is the last version that any transaction saw.
     follows = ~placed & (versions.base >= -1) & (~lists[versions.key] | (versions.base == versions.end[versions.key]))
     slot = np.where(versions.base >= 0, versions.base, len(after) + versions.key)[follows]
@@ -153,14 +164,8 @@ class Readers:
 def data_edges(versions: Versions, order: Successors, readers: Readers) -> Edges:
     """Return the edges that follow from an order of versions, as far as it is known."""
     owner, key = versions.owner, versions.key
-    after, first, several = order.after.copy(), order.first.copy(), list[Open]()
-    for item in order.open:
-        if len(item.parts) != 1:
-            several.append(item)
-        elif item.tail >= 0:  # a single part can only be the last
-            after[item.tail] = item.parts[0][0]
-        else:
-            first[item.key] = item.parts[0][0]
+    after, first = order.followed_by(item for item in order.open if len(item.parts) == 1)  # it can only be the last
+    several = [item for item in order.open if len(item.parts) != 1]
     blocks = np.flatnonzero(after >= 0)
     line, behind = versions.line
     parts = [

@@ -7,7 +7,8 @@ transaction comes after another one that was called after its own return.
 
 from __future__ import annotations
 
-from functools import cached_property
+from functools import cached_property, partial
+from operator import eq
 from typing import NamedTuple
 
 import numpy as np
@@ -29,6 +30,10 @@ class Dependency(NamedTuple):
     then: int
     kind: int
     key: int
+
+    @classmethod
+    def of(cls, edges: Edges, edge: int) -> Dependency:
+        return cls(*(int(column[edge]) for column in (edges.source, edges.target, edges.kind, edges.key)))
 
 
 class Forbidden:
@@ -62,20 +67,13 @@ class Forbidden:
         """Return a smallest cycle among those found from `starts` transactions; [] if there is none."""
         if not self.graph.acyclic:
             return self._steps(_smallest_cycle(self.graph, starts))
-        late = self._late[:starts]
-        return self._closed_by_time(self.graph.nodes, self._source, self._target, late, self._calls, self._returns)
-
-    def _closed_by_time(
-        self, nodes: int, source: Ints, target: Ints, late: Ints, calls: Ints | None, returns: Ints | None
-    ) -> list[Dependency]:
-        """Return the shortest path to a late node from a node that was called after the return of the late one."""
-        best: list[int] = []
-        if calls is None or returns is None or not len(late):
+        if self._calls is None or self._returns is None or not len(self._late):
             return []
-        back = Graph(nodes, target, source)
-        for node in late.tolist():
-            found = _nearest_later(back, node, calls, int(returns[node]), len(best) - 1 if best else nodes)
-            best = found or best
+        # Real time closes the shortest path to a late node from a node that was called after its return.
+        back, best = Graph(self.graph.nodes, self._target, self._source), list[int]()
+        for node in self._late[:starts].tolist():
+            most = len(best) - 1 if best else back.nodes
+            best = _nearest_later(back, node, self._calls, int(self._returns[node]), most) or best
             if len(best) == 1:
                 break
         steps = self._steps(best)
@@ -84,12 +82,10 @@ class Forbidden:
     def _steps(self, path: list[int]) -> list[Dependency]:
         """Return the edges of a path as steps between transactions, without the nodes in between."""
         steps: list[Dependency] = []
-        edges = self.edges
         for edge in path:
-            edge = edge % len(edges.source) if edge >= len(edges.source) and self.doubled else edge
-            if edge >= len(edges.source):
+            if edge >= len(self.edges.source):
                 continue
-            step = Dependency(*(int(column[edge]) for column in (edges.source, edges.target, edges.kind, edges.key)))
+            step = Dependency.of(self.edges, edge)
             if steps and step.kind == TIME == steps[-1].kind:
                 steps[-1] = steps[-1]._replace(then=step.then)
             else:
@@ -98,14 +94,9 @@ class Forbidden:
             steps[0] = steps[0]._replace(first=steps.pop().first)
         return steps
 
-    doubled = False
-    """Whether the edges beyond the last one repeat the first ones."""
-
 
 class OneReplacement(Forbidden):
     """Cycles with exactly one `RW` edge; there are none without such an edge."""
-
-    doubled = True
 
     @cached_property
     def _known(self) -> Graph:
@@ -120,7 +111,7 @@ class OneReplacement(Forbidden):
     @cached_property
     def absent(self) -> bool:
         """Whether no forbidden cycle exists."""
-        return not self._back and not len(self._late_after_one[0])
+        return not self._back and (self._after_one is None or self._after_one.absent)
 
     @cached_property
     def _back(self) -> list[int]:
@@ -152,18 +143,16 @@ class OneReplacement(Forbidden):
         return closest
 
     @cached_property
-    def _late_after_one(self) -> tuple[Ints, tuple[int, Ints, Ints, Ints, Ints]]:
-        """Return the late nodes, and the graph: it has a second copy of each node, reached by exactly one `RW` edge."""
-        empty = np.empty(0, dtype=np.int64)
+    def _after_one(self) -> Forbidden | None:
+        """The cycles that real time closes, in a graph with a second copy of each node, reached by one `RW` edge."""
         if self._calls is None or self._returns is None:
-            return empty, (0, empty, empty, empty, empty)
+            return None
         count, replaces = self.graph.nodes, self.edges.kind == RW
         source = np.concatenate([self._source, np.where(replaces, self._source, self._source + count)])
         target = np.concatenate([self._target + np.where(replaces, count, 0), self._target + count])
         calls = np.concatenate([self._calls, np.full(count, -1)])
-        returns = np.tile(self._returns, 2)
-        twice = Graph(2 * count, source, target)
-        return np.flatnonzero(twice.latest(calls) > returns), (2 * count, source, target, calls, returns)
+        twice = Edges.joined([self.edges, self.edges])
+        return Forbidden(twice, 2 * count, source, target, calls, np.tile(self._returns, 2))
 
     def smallest(self, starts: int = MAX_STARTS) -> list[Dependency]:
         """Return a smallest cycle among those found from `starts` `RW` edges; [] if there is none."""
@@ -172,17 +161,14 @@ class OneReplacement(Forbidden):
             most = len(best) - 2 if best else self.graph.nodes
             if most < 1:
                 break
-            way = self._known.path(int(self._target[edge]), int(self._source[edge]), most=most)
+            way = self._known.path(int(self._target[edge]), partial(eq, int(self._source[edge])), most=most)
             best = [edge, *way] if way else best
-        if best:
-            return self._steps(best)
-        late, (nodes, source, target, calls, returns) = self._late_after_one
-        return self._closed_by_time(nodes, source, target, late[:starts], calls, returns)
+        return self._steps(best) if best or self._after_one is None else self._after_one.smallest(starts)
 
 
 def _nearest_later(back: Graph, node: int, calls: Ints, returned: int, most: int) -> list[int]:
     """Return at most `most` edges from the nearest earlier node that was called after `returned`; else []."""
-    path = back.nearest(node, lambda at: returned < calls[at] < NEVER and at != node, most=most)
+    path = back.path(node, lambda at: returned < calls[at] < NEVER and at != node, most=most)
     return (path or [])[::-1]
 
 
@@ -197,7 +183,7 @@ def _smallest_cycle(graph: Graph, starts: int) -> list[int]:
     for tried, start in enumerate(sorted(alive)[:MAX_STARTS], 1):
         if start not in alive:
             continue
-        found = graph.path(start, start, within=alive, most=len(best) - 2 if best else graph.nodes)
+        found = graph.path(start, partial(eq, start), alive.__contains__, most=len(best) - 2 if best else graph.nodes)
         best = found or best
         if len(best) == 2 or (best and tried >= starts):
             break

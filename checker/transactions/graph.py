@@ -12,6 +12,12 @@ from capsize.checker.linearizability.jit.compiled import worth_compiling
 from capsize.checker.transactions import kernels
 from capsize.checker.transactions.table import Ints
 
+NodeTest = Callable[[int], object]
+
+
+def _any_node(_: int) -> bool:
+    return True
+
 
 class Graph:
     """A graph with `nodes` nodes and numbered edges from `source` to `target`."""
@@ -74,43 +80,23 @@ class Graph:
         span = slice(int(self.heads[node]), int(self.heads[node + 1]))
         return zip(self.targets[span].tolist(), self.edges[span].tolist(), strict=True)
 
-    def nearest(
-        self,
-        start: int,
-        wanted: Callable[[int], object],
-        allowed: Callable[[int], object] = lambda _: True,
-        most: int = 1 << 62,
-    ) -> list[int] | None:
-        """Return the edges of a shortest path to a wanted node: at most `most`, through allowed nodes only."""
-        came: dict[int, tuple[int, int]] = {start: (-1, -1)}
-        queue = deque([(start, 0)])
-        while queue:
-            node, far = queue.popleft()
-            if wanted(node):
-                path: list[int] = []
-                while node != start:
-                    node, edge = came[node]
-                    path.append(edge)
-                return path[::-1]
-            for following, edge in self.following(node) if far < most else ():
-                if following not in came and allowed(following):
-                    came[following] = (node, edge)
-                    queue.append((following, far + 1))
-        return None
+    def nearest(self, start: int, wanted: NodeTest, allowed: NodeTest = _any_node) -> list[int] | None:
+        """Return what `path` does, but no edges if `start` itself is wanted."""
+        return [] if wanted(start) else self.path(start, wanted, allowed)
 
-    def path(self, start: int, goal: int, *, within: set[int] | None = None, most: int = 1 << 62) -> list[int] | None:
-        """Return the edges of a shortest path with 1 to `most` edges; None if there is none."""
+    def path(
+        self, start: int, wanted: NodeTest, allowed: NodeTest = _any_node, most: int = 1 << 62
+    ) -> list[int] | None:
+        """Return the 1 to `most` edges of a shortest path to a wanted node, through allowed nodes only; else None."""
         came: dict[int, tuple[int, int]] = {}
         queue = deque([(start, 0)])
-        while queue:
+        while queue and queue[0][1] < most:
             node, far = queue.popleft()
-            if far >= most:
-                return None
             for following, edge in self.following(node):
-                if following in came or (within is not None and following not in within):
+                if following in came or not allowed(following):
                     continue
                 came[following] = (node, edge)
-                if following == goal:
+                if wanted(following):
                     path = [edge]
                     while node != start:
                         node, edge = came[node]

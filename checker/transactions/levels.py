@@ -104,10 +104,4 @@ def parse_level(word: str) -> Level:
 @functools.cache
 def implied_by(level: Level) -> frozenset[Level]:
     """Return `level` and every level that it implies."""
-    implied, left = set[Level](), [level]
-    while left:
-        level = left.pop()
-        if level not in implied:
-            implied.add(level)
-            left.extend(level.weaker())
-    return frozenset(implied)
+    return frozenset({level}).union(*map(implied_by, level.weaker()))

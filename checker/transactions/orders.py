@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 
 import numpy as np
 
-from capsize.checker.transactions.edges import KINDS, KNOWN, RW, WW, Edges
+from capsize.checker.transactions.edges import KNOWN, RW, WW, Edges
 from capsize.checker.transactions.forbidden_cycles import Dependency
 from capsize.checker.transactions.graph import Graph
 from capsize.checker.transactions.levels import Level
@@ -58,7 +58,7 @@ class Inference:
     def complete(self, edges: Edges) -> Known:
         """Return the edges with everything that follows from them; stops at the first cycle."""
         if self.level.name == "consistent-view":  # it allows cycles with several `RW` edges
-            edges = edges.only([kind for kind in range(KINDS) if kind != RW])
+            edges = edges.take(edges.kind != RW)
         while True:
             known = Known(edges, Graph(self.nodes * (1 + self.two), *self.ends(edges)))
             if not known.graph.acyclic:

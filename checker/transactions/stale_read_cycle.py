@@ -65,8 +65,7 @@ def _way(commits: Commits, first: int, then: int) -> list[Dependency]:
     table, position, known = commits.versions.table, commits.position, commits.known
 
     def steps(edges: list[int]) -> list[Dependency]:
-        columns = known.source, known.target, known.kind, known.key
-        return [Dependency(*(int(column[edge]) for column in columns)) for edge in edges]
+        return [Dependency.of(known, edge) for edge in edges]
 
     before = commits.past.before
     back = before.nearest(then, lambda node: node == first, lambda node: position[node] >= position[first])

@@ -53,6 +53,13 @@ class Versions:
     saw: Ints
     of: Ints
     contradictions: dict[str, list[tuple[int, int]]]
+    is_list: Flags
+
+    def placed(self) -> Flags:
+        """Return for each block whether reads showed it right behind another one, or first."""
+        placed = np.zeros(len(self.owner), dtype=bool)
+        placed[self.after[self.after >= 0]] = placed[self.first[self.first >= 0]] = True
+        return placed
 
 
 def versions_of(table: Transactions, *, certain: bool = False) -> Versions:
@@ -167,6 +174,7 @@ def versions_of(table: Transactions, *, certain: bool = False) -> Versions:
         saw,
         table.key[reads],
         _contradictions(table, answered, final, position, previous, wrong),
+        is_list,
     )
 
 

@@ -14,11 +14,8 @@ from capsize.history.columns import OK
 
 def unforced(versions: Versions) -> Successors:
     """Return the order of versions if updates may be lost: only what reads showed."""
-    placed = np.zeros(len(versions.owner), dtype=bool)
-    placed[versions.after[versions.after >= 0]] = True
-    placed[versions.first[versions.first >= 0]] = True
     loose: dict[int, list[int]] = {}
-    blocks = np.flatnonzero(~placed)
+    blocks = np.flatnonzero(~versions.placed())
     for key, block in zip(versions.key[blocks].tolist(), blocks.tolist(), strict=True):
         loose.setdefault(key, []).append(block)
     unseen = (Open(key, int(versions.end[key]), tuple((block,) for block in blocks)) for key, blocks in loose.items())
@@ -29,9 +26,7 @@ def weak_edges(versions: Versions, order: Successors, readers: Readers) -> Edges
     """Return the edges of that order: readers of a version come before every transaction that replaced it."""
     based = np.flatnonzero(versions.base >= 0)
     owner, key, base = versions.owner, versions.key, versions.base
-    lists = np.zeros(len(versions.end), dtype=bool)
-    lists[list(versions.table.chain)] = True
-    registers = based[~lists[key[based]]]
+    registers = based[~versions.is_list[key[based]]]
     position, reader = readers.of(base[registers], key[registers])
     return Edges.joined(
         [
@@ -46,8 +41,7 @@ def acknowledged_edges(table: Transactions) -> Edges:
     """Return the `WW` edges between acknowledged transactions; others may have been rolled back."""
     versions = versions_of(table, certain=True)
     edges = data_edges(versions, unforced(versions), Readers(versions)).only([WW])
-    lists = np.isin(edges.key, list(table.chain))  # no read shows the order of a register's writes
-    seen = Edges(edges.source[lists], edges.target[lists], edges.kind[lists], edges.key[lists])
+    seen = edges.take(np.isin(edges.key, list(table.chain)))  # no read shows the order of a register's writes
     return Edges.joined([seen, revision_edges(versions).only([WW]), *([_shown_edges(table)] if table.odd else [])])
 
 
