@@ -7,12 +7,11 @@ whose item was never read affects no answer: it becomes a write of a unique valu
 
 from __future__ import annotations
 
-import itertools
-from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from itertools import pairwise
+from typing import Any
 
 import numpy as np
-import numpy.typing as npt
 
 from capsize.checker.linearizability.encoding import by_key
 from capsize.checker.linearizability.jit.compiled import sealed, worth_compiling
@@ -26,13 +25,11 @@ from capsize.checker.linearizability.key_columns import (
     WRITE,
     Ints,
     KeyColumns,
+    Mask,
     Slots,
-    distinct,
 )
-from capsize.checker.linearizability.strings import COMPILE_FROM, Texts, hash_table, texts_of_codes
+from capsize.checker.linearizability.strings import COMPILE_FROM, Texts, hash_table, texts_of_codes, values_of
 from capsize.history.value_table import ValueTable
-
-Mask = npt.NDArray[np.bool_]
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,7 +68,7 @@ def unchain(columns: KeyColumns, appends: Mask, table: ValueTable) -> Chained:
         chained = _split_readings(columns, fits, (order, start), *laid_out, compiled)
         if chained is not None:
             return chained
-    return _unchain_slowly(columns, fits, table)
+    return _split_in_python(columns, fits, table)
 
 
 def _split_readings(
@@ -118,116 +115,46 @@ def _split_readings(
     return Chained(replace(columns, kind=kind, a=a, b=b, slots=columns.slots + 1), flags != 0, disagreeing)
 
 
-def _unchain_slowly(columns: KeyColumns, fits: Mask, table: ValueTable) -> Chained:
-    """Rewrite in plain Python the keys that the compiled loop cannot handle."""
-    rows = np.flatnonzero(fits[columns.key])
-    if not len(rows):
+def _split_in_python(columns: KeyColumns, fits: Mask, table: ValueTable) -> Chained:
+    """Do what the compiled loop does, for any items of which none is a prefix of another one."""
+    is_change = fits[columns.key] & (columns.kind != READ)
+    is_reading = fits[columns.key] & ~is_change & (columns.a != columns.initial[columns.key])
+    rows = np.flatnonzero(is_change | is_reading)
+    texts: dict[int, Any] = dict(zip(rows.tolist(), values_of(columns.a[rows].astype(np.int64), table), strict=True))
+    changes = np.flatnonzero(is_change).tolist()
+    items = sorted({texts[row] for row in changes}) if {*map(type, texts.values())} == {str} else []
+    if not items or not items[0] or any(after.startswith(item) for item, after in pairwise(items)):
         return Chained(columns, np.zeros(len(fits), dtype=bool), {})
-    changing = rows[columns.kind[rows] != READ]
-    initial = columns.initial[columns.key]
-    reads = rows[(columns.kind[rows] == READ) & (columns.a[rows] != initial[rows])]
-    items = distinct(columns.a[changing])
-    texts = [table[int(code)] for code in items]
-    seen, which = np.unique(columns.a[reads], return_inverse=True)
-    readings = [table[int(code)] for code in seen]
-    split = _split(texts, readings)
-    if split is None:
-        return Chained(columns, np.zeros(len(fits), dtype=bool), {})
-    flat, lengths = split
-    return _rewrite(columns, fits, changing, reads, which, np.append(items, -1)[flat], lengths)
 
-
-def _split(
-    items: Sequence[object], readings: Sequence[object]
-) -> tuple[npt.NDArray[np.int64], npt.NDArray[np.int64]] | None:
-    """Split each reading into items. Returns all item numbers in a row (-1: unknown) and the item count per reading.
-
-    None if an item is not a string, or is a prefix of another item.
-    """
-    if not all(type(text) is str for text in items) or not all(type(text) is str for text in readings):
-        return None
-    texts, wholes = [str(text) for text in items], [str(text) for text in readings]
-    ordered = sorted(texts)
-    if not ordered[0] or any(after.startswith(text) for text, after in itertools.pairwise(ordered)):
-        return None
-    number = {text: index for index, text in enumerate(texts)}
-    sizes = sorted({len(text) for text in texts})
-    flat: list[int] = []
-    lengths: list[int] = []
-    for whole in wholes:
-        at, before = 0, len(flat)
-        if not whole:
-            flat.append(-1)  # an absent key is not read as "", and "" is never appended
-        while at < len(whole):
-            for size in sizes:
-                item = number.get(whole[at : at + size])
-                if item is not None and at + size <= len(whole):
-                    flat.append(item)
-                    at += size
-                    break
-            else:
-                flat.append(-1)
-                break
-        lengths.append(len(flat) - before)
-    return np.array(flat, dtype=np.int64), np.array(lengths, dtype=np.int64)
-
-
-def _rewrite(
-    columns: KeyColumns,
-    fits: Mask,
-    changing: npt.NDArray[np.int64],
-    reads: npt.NDArray[np.int64],
-    which: npt.NDArray[np.int64],
-    flat: npt.NDArray[np.int64],
-    lengths: npt.NDArray[np.int64],
-) -> Chained:
-    """Give every read the code of its last item, and every append whose item was read its predecessor."""
-    codes = columns.slots
-    starts = np.cumsum(lengths) - lengths
-    # One entry for each item of each (key, reading) that occurs.
-    pair, back = np.unique(columns.key[reads].astype(np.int64) * len(lengths) + which, return_inverse=True)
-    key_of, reading = pair // max(len(lengths), 1), pair % max(len(lengths), 1)
-    size = lengths[reading]
-    begin = np.cumsum(size) - size
-    owner = np.repeat(np.arange(len(pair)), size)
-    index = np.arange(len(owner)) - begin[owner]
-    item = flat[starts[reading[owner]] + index]
-    key = key_of[owner]
-    before = np.where(index > 0, np.append(-1, item[:-1]), -1)[: len(item)]
-    # The writer of each item of each key.
-    wrote = columns.key[changing].astype(np.int64) * (codes + 1) + columns.a[changing]
-    order = np.argsort(wrote, kind="stable")
-    sought = key * (codes + 1) + item
-    at = np.searchsorted(wrote, sought, sorter=order)
-    at[at == len(order)] = 0
-    writer = changing[order[at]] if len(order) else np.zeros(len(at), dtype=np.int64)
-    known = (item >= 0) & (wrote[order[at]] == sought) if len(order) else np.zeros(len(at), dtype=bool)
-    appended = known & (columns.kind[writer] == APPEND)
-    possible = known & (appended | (index == 0))
-    before = np.where(appended & (index == 0), -2, before)
-    # An impossible reading becomes a value that no operation wrote.
-    hopeless = np.zeros(len(pair), dtype=bool)
-    hopeless[owner[~possible]] = True
-    predecessor = np.full(len(columns), -1, dtype=np.int64)
-    sure = appended & ~hopeless[owner]
-    predecessor[writer[sure]] = before[sure]
-    disagree = sure & (predecessor[writer] != before)
+    keys, codes, initial = columns.key.tolist(), columns.a.tolist(), columns.initial.tolist()
+    is_append, sizes = (columns.kind == APPEND).tolist(), sorted({*map(len, items)})
+    writers = {(keys[row], texts[row]): row for row in changes}
+    last_items = list(codes)
+    latest: dict[int, tuple[str, int]] = {}  # key -> its last reading and last item; most readings extend the last one
+    predecessors: dict[int, tuple[int, int]] = {}  # append -> what it was appended to, and the first read to show that
     disagreeing: dict[int, tuple[int, int]] = {}
-    if bool(disagree.any()):
-        first_row = np.full(len(pair), -1, dtype=np.int64)
-        first_row[back[::-1]] = reads[::-1]
-        for entry in np.flatnonzero(disagree):
-            same = np.flatnonzero(sure & (writer == writer[entry]) & (before != before[entry]))
-            rows = int(first_row[owner[same[0]]]), int(first_row[owner[entry]])
-            disagreeing.setdefault(int(key[entry]), rows)
-    last = item[begin + size - 1] if len(pair) else item
-    kind, a, b = columns.kind.copy(), columns.a.copy(), columns.b.copy()
-    a[reads] = np.where(hopeless, codes, last)[back].astype(np.int32)
-    grown = changing[kind[changing] == APPEND]
-    seen = grown[predecessor[grown] != -1]
-    kind[grown] = WRITE
-    kind[seen] = CAS
-    b[seen] = a[seen]
-    initial = columns.initial[columns.key[seen]]
-    a[seen] = np.where(predecessor[seen] == -2, initial, predecessor[seen]).astype(np.int32)
-    return Chained(replace(columns, kind=kind, a=a, b=b, slots=codes + 1), fits, disagreeing)
+    for read in np.flatnonzero(is_reading).tolist():
+        key, reading = keys[read], texts[read]
+        known, last = latest[key] if key in latest and reading.startswith(latest[key][0]) else ("", initial[key])
+        shown, at, writer, size = list[int](), len(known), -1, 0
+        while at < len(reading):
+            for size in sizes:
+                if (writer := writers.get((key, reading[at : at + size]), -1)) >= 0:
+                    break
+            if writer < 0 or (at and not is_append[writer]):
+                break
+            shown.append(writer)
+            at += size
+        if not reading or at < len(reading):
+            last_items[read] = columns.slots  # a value that no operation wrote
+            continue
+        for writer in shown:
+            if is_append[writer] and predecessors.setdefault(writer, (last, read))[0] != last:
+                disagreeing.setdefault(key, (predecessors[writer][1], read))
+            last = codes[writer]
+        last_items[read], latest[key] = last, (reading, last)
+
+    kind, a, b = columns.kind.copy(), np.array(last_items, dtype=np.int32), columns.b.copy()
+    kind[is_change], seen = WRITE, list(predecessors)
+    kind[seen], a[seen], b[seen] = CAS, [before for before, _ in predecessors.values()], columns.a[seen]
+    return Chained(replace(columns, kind=kind, a=a, b=b, slots=columns.slots + 1), fits, disagreeing)
