@@ -17,13 +17,18 @@ from concurrent.futures import ProcessPoolExecutor, as_completed
 from importlib import import_module
 from pathlib import Path
 
+from capsize.checker.linearizability.jit.compiled import Kernel
+
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
 BATCH = 500
 COLUMNS = ("valid", "invalid", "undecided", "unanswered", "DISAGREED")
 LIGHT_SHARE = 20
 """Cheap checkers get this number of histories for each history of an expensive one."""
-KERNELS = ("linearizability.engines", "transactions.kernels", "transactions.past_kernels")
+KERNELS = (
+    *(f"linearizability.kernels.{name}" for name in ("encoding", "strings", "unique", "depth_first", "frontier")),
+    *("transactions.kernels", "transactions.past_kernels"),
+)
 """Modules with loops that can be compiled."""
 Row = tuple[str, str]
 """A checker, and what came of a history."""
@@ -36,8 +41,9 @@ def batch(seed: str, first: int, count: int, only: str, until: float) -> tuple[C
     compiled = first // BATCH % 2 == 0
     os.environ["CAPSIZE_COMPILE"] = "1" if compiled else "0"
     for module in KERNELS if compiled else ():
-        for kernel in import_module(f"capsize.checker.{module}").KERNELS:
-            kernel.compile()  # otherwise histories as small as these are checked in plain Python
+        for kernel in vars(import_module(f"capsize.checker.{module}")).values():
+            if isinstance(kernel, Kernel):
+                kernel.compile()  # otherwise histories as small as these are checked in plain Python
     fuzz = import_module("tests.checker.fuzz")
     seen, disagreements = Counter[Row](), list[str]()
     names = [name for name in fuzz.JUDGES if only in name for _ in range(1 if name in fuzz.COSTLY else LIGHT_SHARE)]

@@ -22,8 +22,6 @@ from capsize.history.columns import History
 from capsize.history.value_table import NONE, ValueTable
 from capsize.history.verdict import Verdict
 
-EVERY = 256
-"""Fewest new events of a key before it is checked again, unless `check_now` is called."""
 MAX_KEPT = 100_000
 """Events kept in memory, some 120 MB; beyond that, the least recently used keys are dropped."""
 
@@ -46,17 +44,16 @@ class Prefix:
 
 
 class PrefixChecker:
-    """Takes the events of `history.jsonl` as they are recorded; `verdict` is set at the first anomaly.
+    """Takes the events of `history.jsonl` as they are recorded; `check_now` sets `verdict` at the first anomaly.
 
-    `checker` is a model, or the checker of a workload. A key whose prefix is "unknown" is not checked again. The whole
-    history must still be checked in the end, also because a prefix that ends between two events of the same nanosecond
-    may look illegal although the whole is not.
+    A key whose prefix is "unknown" is not checked again. The whole history must still be checked in the end, also
+    because a prefix that ends between two events of the same nanosecond may look illegal although the whole is not.
     """
 
-    def __init__(self, checker: Model[Any] | Checker, *, budget: Budget | None = None, every: int = EVERY) -> None:
-        self.checker: Checker = Linearizability(checker) if isinstance(checker, Model) else checker
-        self.budget, self.every = budget or Budget(), every
-        self.by_key = _by_key(self.checker)
+    def __init__(self, checker: Checker, budget: Budget) -> None:
+        self.checker, self.budget = checker, budget
+        self.by_key = isinstance(checker, Linearizability) and type(checker.model).partition is Model.partition
+        """Whether the keys of the history may be checked separately."""
         self.verdict: Verdict | None = None
         self.event_at: Mapping[str, Any] | None = None
         """The event that made the history illegal."""
@@ -75,15 +72,15 @@ class PrefixChecker:
         """The number of keys that are not checked any more."""
         return sum(prefix.undecided for prefix in self._prefixes.values())
 
-    def event(self, event: Mapping[str, Any]) -> Verdict | None:
-        """Take one event; return the verdict if the history so far is known to be illegal."""
+    def event(self, event: Mapping[str, Any]) -> None:
+        """Take one event."""
         process, ends = event.get("process"), event.get("type") != "invoke"
         if type(process) is not int and event.get("f") == ROLLBACK:
             self._roll_back()
         elif type(process) is not int and isinstance(value := event.get("value"), Mapping) and "phase" in value:
             self._faults.append(event)
         if self.verdict is not None or type(process) is not int:
-            return self.verdict
+            return
         if ends and process in self._open:
             prefix, row = self._open.pop(process)
         else:
@@ -93,18 +90,15 @@ class PrefixChecker:
             self._open[process] = prefix, row
             self._operations += 1
         if prefix.rolled_back:
-            return None
+            return
         prefix.undecided |= prefix.dropped
         if prefix.undecided:
-            return None
+            return
         prefix.events.append(event)
         prefix.rows.append(row)
         self._kept += 1
         if self._kept > MAX_KEPT:
             self._drop_old_keys()
-        if len(prefix.events) - prefix.legal >= max(self.every, len(prefix.events) // 4):
-            self._check(prefix)
-        return self.verdict
 
     def check_now(self, rest: Callable[[], bool] = lambda: False) -> Verdict | None:
         """Check every key that has new events; return the verdict if one is illegal.
@@ -162,8 +156,3 @@ class PrefixChecker:
         return self.checker.check(
             replace(History.from_events(events), faults=tuple(self._faults), truncated=True), self.budget
         )
-
-
-def _by_key(checker: Checker) -> bool:
-    """Return whether the keys of a history may be checked separately."""
-    return isinstance(checker, Linearizability) and type(checker.model).partition is Model.partition

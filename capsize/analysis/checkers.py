@@ -28,12 +28,12 @@ from capsize.checker.cluster.expectations import check_expectations
 from capsize.checker.cluster.health import Health
 from capsize.checker.cluster.members import check_members
 from capsize.checker.cluster.observations import check_observations
-from capsize.checker.cluster.polled_status import PolledState
+from capsize.checker.cluster.polled_status import check_polls
 from capsize.checker.cluster.readmission import check_readmission
 from capsize.checker.cluster.refusals import check_refusals
 from capsize.checker.cluster.repeated_answers import check_repeated_answers
 from capsize.checker.cluster.replaced_leaders import was_asked
-from capsize.checker.cluster.replica_digests import ReplicaDigests
+from capsize.checker.cluster.replica_digests import check_replicas
 from capsize.checker.cluster.self_reports import check_self_reports
 from capsize.checker.cluster.trouble import list_troubles, without_lost_data
 from capsize.checker.cluster.unsynced_files import check_synced_files
@@ -183,9 +183,9 @@ CHECKERS: Mapping[str, Row] = {
     "health": Row(_check_health),
     "trouble": Row(lambda evidence: list_troubles(evidence.timeline)),
     "crashes": Row(_check_processes),
-    "polled-state": Row(lambda evidence: [PolledState().check(evidence.history, evidence.budget)]),
+    "polled-state": Row(lambda evidence: [check_polls(evidence.history)]),
     "observations": Row(lambda evidence: check_observations(evidence.history)),
-    "replicas": Row(lambda evidence: [ReplicaDigests().check(evidence.history, evidence.budget)]),
+    "replicas": Row(lambda evidence: [check_replicas(evidence.history)]),
     "survival": Row(_check_survival),
     "readmission": Row(lambda evidence: [check_readmission(evidence.history)]),
     "refusals": Row(lambda evidence: check_refusals(evidence.timeline)),

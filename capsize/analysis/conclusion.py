@@ -70,7 +70,7 @@ def explain(results: CheckResults) -> Verdict:
     if model is None or not any(each.anomalies for each in results.of_operations):
         return verdict
     try:
-        from capsize.checker.explain import explained
+        from capsize.checker.explain.explanation import explained
         from capsize.diagnosis.catalog import most_severe_first
 
         traces = [] if evidence is None else evidence.traces_on_one_clock()

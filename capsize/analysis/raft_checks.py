@@ -11,7 +11,7 @@ from capsize.analysis.evidence import Evidence
 from capsize.analysis.raft_eras import TraceOfEra, logs_of_eras, of_all_eras, shows_eras
 from capsize.checker.cluster import dumped_logs
 from capsize.checker.cluster.durability import check_votes
-from capsize.checker.invariants import RaftInvariants
+from capsize.checker.invariants import check_traces
 from capsize.errors import HistoryError, in_words
 from capsize.gc_pause import uncollected
 from capsize.history.cluster.clock_changes import skips_in, without_skips
@@ -66,11 +66,11 @@ def _check_traces(evidence: Evidence) -> list[Verdict]:
 def _check_eras(traces: Sequence[Iterable[TraceEvent]], evidence: Evidence) -> Verdict:
     rollbacks, origin_ns = rollbacks_of(evidence.timeline), evidence.origin_ns
     if not rollbacks:
-        return RaftInvariants(traces).check()
+        return check_traces(traces)
     if not shows_eras(traces, origin_ns):
         return Verdict(RAFT, {}, figures={"unchecked": {"Raft's invariants": NO_ERAS}})
     eras = ([TraceOfEra(trace, era, rollbacks, origin_ns) for trace in traces] for era in range(len(rollbacks) + 1))
-    return of_all_eras([RaftInvariants(era).check() for era in eras])
+    return of_all_eras([check_traces(era) for era in eras])
 
 
 def _check_elections(evidence: Evidence) -> list[Verdict]:
@@ -92,7 +92,7 @@ def _check_elections(evidence: Evidence) -> list[Verdict]:
         logs_by_era = list(logs_of_eras(logs, rollbacks, origin_ns + offset_ns))
     eras = [election_traces(era, offset_ns=offset_ns, wiped=wiped) for era in logs_by_era]
     traces = [trace for era in eras for trace in era]
-    verdict = of_all_eras([RaftInvariants(era, only=RULES).check() for era in eras])
+    verdict = of_all_eras([check_traces(era, only=RULES) for era in eras])
     if not verdict.figures["judged"]:
         return [_skip_elections("the nodes' logs show no election of one cluster")]
     if offset_ns is None or origin_ns is None:

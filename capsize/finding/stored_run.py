@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from pathlib import Path
 
-from capsize.checker.explain import NOT_LINEARIZABLE
+from capsize.checker.explain.proof import NOT_LINEARIZABLE
 from capsize.config import RunConfig
 from capsize.finding.file import Finding
 from capsize.finding.recorded_schedule import pin_targets, require_only_struck

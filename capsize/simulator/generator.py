@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import fields, replace
 from typing import Any
 
-from capsize.checker.liveness.majorities import PARTIAL_PARTITION, STALLED_DISK
+from capsize.checker.liveness.limits import PARTIAL_PARTITION, STALLED_DISK
 from capsize.errors import no_such
 from capsize.nemesis.faults import FAULTS as FAULT_CLASSES
 from capsize.nemesis.faults.clock import RateTime

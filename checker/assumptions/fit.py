@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from dataclasses import asdict, dataclass
 from typing import Any, NamedTuple
 
@@ -46,8 +47,6 @@ class Fit:
     """False if other operations or nodes were found that would do as well, as with equal additions to a counter."""
     narrow: bool = False
     """It changes single operations, and nothing after their answers; or two groups each kept their own writes."""
-    is_overtaken: bool = False
-    """Each key was read again after its last old read, with another answer than the old ones."""
     as_leader: bool = False
     """`nodes` stands for all operations while it led, whichever node got them."""
     contradicted: int | None = None
@@ -97,17 +96,9 @@ class Attempt:
 
     def to_json(self) -> dict[str, Any]:
         """Return the fields, with lists for tuples."""
-        stored: dict[str, Any] = _with_lists(asdict(self))
+        stored: dict[str, Any] = json.loads(json.dumps(asdict(self)))
         return stored
 
     @classmethod
     def from_json(cls, stored: JsonObject) -> Attempt:
         return stored.read(cls, fits=tuple(map(Fit.from_json, stored.children("fits"))))
-
-
-def _with_lists(value: Any) -> Any:
-    if isinstance(value, dict):
-        return {name: _with_lists(item) for name, item in value.items()}
-    if isinstance(value, tuple):
-        return [_with_lists(item) for item in value]
-    return value

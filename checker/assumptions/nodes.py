@@ -6,16 +6,19 @@ they count, and the other operations count only up to the moment at which both s
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
+from functools import partial
 from itertools import combinations, pairwise
 from typing import NamedTuple
 
 import numpy as np
 
 from capsize.checker.assumptions.fit import Fit
-from capsize.checker.assumptions.recheck import Key, Mask, Recheck, first_true
+from capsize.checker.assumptions.recheck import Key, Recheck
 from capsize.checker.assumptions.split_brain import sightings_in, writes_kept_apart
+from capsize.checker.linearizability.key_columns import Mask
 from capsize.checker.models.model import same
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import FAIL, History, Ints
@@ -187,20 +190,15 @@ def _latest_start(recheck: Recheck, doubted: dict[Key, Mask], times_of: Callable
     Disregarding all of them must be enough.
     """
     start: tuple[int, int] | None = None
+
+    def is_too_late(key: Key, start: tuple[int, int]) -> bool:
+        return not recheck.holds(_disregarded(key, doubted[key] & (times_of(key) >= start[0])))
+
     for key, mask in doubted.items():
-        times_ns = times_of(key)
-
-        def is_too_late(time_ns: int, key: Key = key, mask: Mask = mask) -> bool:
-            return not recheck.holds(_disregarded(key, mask & (times_of(key) >= time_ns)))
-
-        if start is None or is_too_late(start[0]):
-            starts = sorted(zip(times_ns[mask].tolist(), key.rows(mask), strict=True))
-            start = _last_in_time(starts, is_too_late)
+        if start is None or is_too_late(key, start):
+            starts = sorted(zip(times_of(key)[mask].tolist(), key.rows(mask), strict=True))
+            start = starts[max(0, bisect_left(starts, True, key=partial(is_too_late, key)) - 1)]
     return None if start is None else start[1]
-
-
-def _last_in_time(starts: Sequence[tuple[int, int]], is_too_late: Callable[[int], bool]) -> tuple[int, int]:
-    return starts[max(0, first_true(len(starts), lambda at: is_too_late(starts[at][0])) - 1)]
 
 
 def _disregarded(key: Key, mask: Mask) -> History:

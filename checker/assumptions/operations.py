@@ -11,11 +11,12 @@ from functools import partial
 import numpy as np
 
 from capsize.checker.assumptions.fit import Fit
-from capsize.checker.assumptions.recheck import Key, Mask, OutOfSteps, Recheck, enough, smallest
+from capsize.checker.assumptions.recheck import Key, OutOfSteps, Recheck, enough, smallest
 from capsize.checker.assumptions.unapplied import answers_of
 from capsize.checker.explain.anomalies.ledger import register_ledger
 from capsize.checker.explain.effects import PLAIN_WRITES, observed, reads_and_writes_only, written
 from capsize.checker.explain.revisions import repeats_in
+from capsize.checker.linearizability.key_columns import Mask
 from capsize.checker.models.model import typed
 from capsize.history.cluster.node_status import integer
 from capsize.history.columns import FAIL, History, Ints
@@ -41,11 +42,11 @@ class Search:
     fewest_nodes: bool = False
     """Of several choices, prefer one whose answers came from few nodes."""
 
-    def run(self, recheck: Recheck, name: str) -> tuple[Fit, Choice] | None:
-        """Return the fit, and the operations of each key; None if the assumption does not fit some key."""
+    def run(self, recheck: Recheck, name: str) -> tuple[Fit | None, Choice]:
+        """Return the fit, or None if the assumption does not fit some key; and the operations of each key."""
         choice = self._for_all_keys(recheck, {}, ())
         if choice is None:
-            return None
+            return None, {}
         reduced: list[Key] = []
         unique = False
         # If these steps run out, the assumption is proved, but perhaps for more operations than it needs.
@@ -127,10 +128,9 @@ def _repeated(key: Key) -> Mask:
 
 
 def _twice(recheck: Recheck, candidates: Callable[[Key], Mask]) -> Fit | None:
-    result = Search(candidates, _with_copies).run(recheck, "applied-twice")
-    if result is None:
+    fit, choice = Search(candidates, _with_copies).run(recheck, "applied-twice")
+    if fit is None:
         return None
-    fit, choice = result
     in_time = False
     with suppress(OutOfSteps), recheck.within(STEPS_TO_REDUCE):
         in_time = fit.minimal and all(recheck.holds(_with_timely_copies(key, choice[key])) for key in choice)
@@ -161,8 +161,7 @@ def _with_timely_copies(key: Key, chosen: list[int]) -> History:
 
 def failed_but_applied(recheck: Recheck) -> Fit | None:
     """Give a failed write an unknown outcome, and let a cas succeed that was answered false."""
-    result = Search(_refused, _as_applied).run(recheck, "failed-but-applied")
-    return None if result is None else result[0]
+    return Search(_refused, _as_applied).run(recheck, "failed-but-applied")[0]
 
 
 def _refused(key: Key) -> Mask:
@@ -182,10 +181,9 @@ def _as_applied(key: Key, chosen: list[int]) -> History:
 def never_applied(recheck: Recheck) -> Fit | None:
     """Drop the effect of acknowledged writes. The search only makes it optional, as dropping more could harm."""
     search = Search(_unseen_changes, partial(_with_answers_kept, as_unknown))
-    result = search.run(recheck, "never-applied")
-    if result is None:
+    fit, choice = search.run(recheck, "never-applied")
+    if fit is None:
         return None
-    fit, choice = result
     with recheck.within(STEPS_TO_REDUCE):
         if all(recheck.holds(_with_answers_kept(without, key, chosen)) for key, chosen in choice.items()):
             return fit
@@ -217,26 +215,16 @@ def _unseen_changes(key: Key) -> Mask:
 
 def old_reads(recheck: Recheck) -> Fit | None:
     """Let reads take effect before their calls."""
-    result = Search(_early_reads, _with_old_answers, fewest_nodes=True).run(recheck, "old-reads")
-    if result is None:
-        return None
-    fit, choice = result
-    return replace(fit, is_overtaken=all(_is_overtaken(key, chosen) for key, chosen in choice.items()))
-
-
-def _is_overtaken(key: Key, chosen: list[int]) -> bool:
-    later = key.ok & key.reads & (key.columns.call > key.columns.ret[chosen].max())
-    return bool((later & ~np.isin(key.columns.result, key.columns.result[chosen])).any())
+    return Search(_early_reads, _with_old_answers, fewest_nodes=True).run(recheck, "old-reads")[0]
 
 
 def old_final_reads(recheck: Recheck) -> Fit | None:
     """Let final reads be old, too, if another final read of each key is not: a node may still be catching up."""
     if not any(_final(key).any() for key in recheck.keys):
         return None
-    result = Search(_lagging_reads, _with_old_answers, fewest_nodes=True).run(recheck, "old-reads")
-    if result is None:
+    fit, choice = Search(_lagging_reads, _with_old_answers, fewest_nodes=True).run(recheck, "old-reads")
+    if fit is None:
         return None
-    fit, choice = result
     for key, chosen in choice.items():
         finals = set(np.flatnonzero(key.ok & _final(key)).tolist())
         if fit.minimal and finals and finals <= set(chosen):
@@ -262,10 +250,9 @@ def old_answers(recheck: Recheck) -> Fit | None:
 
 def _from_old_states(recheck: Recheck, name: str, candidates: Callable[[Key], Mask]) -> Fit | None:
     """Return the fit if each change can also read before it writes: the search leaves that order open."""
-    result = Search(candidates, _with_old_answers, fewest_nodes=True).run(recheck, name)
-    if result is None:
+    fit, choice = Search(candidates, _with_old_answers, fewest_nodes=True).run(recheck, name)
+    if fit is None:
         return None
-    fit, choice = result
     with recheck.within(STEPS_TO_REDUCE):
         for key, chosen in choice.items():
             borders = (key.columns.call, key.columns.ret)

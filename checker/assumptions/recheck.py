@@ -16,6 +16,7 @@ from capsize.checker.budget import Budget
 from capsize.checker.explain.anomalies.phrases import server
 from capsize.checker.explain.effects import PLAIN_WRITES, asked, changed_nothing, observed, written
 from capsize.checker.linearizability.engines import FRONTIER, UNIQUE, check_keys
+from capsize.checker.linearizability.key_columns import Mask
 from capsize.checker.linearizability.one_by_one import KeyOutcome
 from capsize.checker.linearizability.outcome import Exhausted, Illegal, Legal
 from capsize.checker.models import as_delivered
@@ -26,8 +27,6 @@ from capsize.history.cluster.rollbacks import Rollback
 from capsize.history.columns import INFO, OK, History
 from capsize.history.edits import as_unknown
 from capsize.history.operation import Operation
-
-Mask = npt.NDArray[np.bool_]
 
 STEPS_EACH = 5_000
 """Most steps of an engine for one key, so that a hard question leaves enough for the others."""

@@ -19,17 +19,12 @@ STEPS = 320_000
 """Steps for all assumptions together: a few seconds in plain Python."""
 
 
-def _never(fits: Sequence[Fit]) -> bool:
-    del fits
-    return False
-
-
 class Assumption(NamedTuple):
     """`search` returns what fits. It is skipped if `is_implied` by the fits so far, as it would say less."""
 
     name: str
     search: Callable[[Recheck], Fit | list[Fit] | None]
-    is_implied: Callable[[Sequence[Fit]], bool] = _never
+    is_implied: Callable[[Sequence[Fit]], bool] | None = None
     is_recorded: bool = False
     """The answers themselves show it. If it fits, no other one is tried."""
     is_last_resort: bool = False
@@ -90,7 +85,7 @@ def try_assumptions(
     left, is_settled = steps, False
     for assumption in ASSUMPTIONS:
         names = (assumption.name, *assumption.weaker)
-        if is_settled or assumption.is_implied(fits):
+        if is_settled or (assumption.is_implied and assumption.is_implied(fits)):
             skipped += () if assumption.is_last_resort else names
             continue
         recheck = Recheck(history, model, keys, left // 2)

@@ -6,8 +6,9 @@ from dataclasses import replace
 
 from capsize.checker.assumptions.fit import Fit
 from capsize.checker.assumptions.operations import Search
-from capsize.checker.assumptions.recheck import Key, Mask, Recheck
+from capsize.checker.assumptions.recheck import Key, Recheck
 from capsize.checker.explain.effects import PLAIN_WRITES, asked, observed
+from capsize.checker.linearizability.key_columns import Mask
 from capsize.history.columns import History
 from capsize.history.edits import with_cells, without
 from capsize.history.operation import Operation
@@ -18,11 +19,8 @@ def values_vanished(recheck: Recheck) -> Fit | None:
     """Let operations find their key empty. A refused cas fits any wrong value, so other answers must be among them."""
     if recheck.model.name not in PLAIN_WRITES:
         return None
-    result = Search(_as_if_empty, _with_empty_key).run(recheck, "values-vanished")
-    if result is None:
-        return None
-    fit, choice = result
-    if all((key.observes & ~key.reads)[chosen].all() for key, chosen in choice.items()):
+    fit, choice = Search(_as_if_empty, _with_empty_key).run(recheck, "values-vanished")
+    if fit is None or all((key.observes & ~key.reads)[chosen].all() for key, chosen in choice.items()):
         return None
     return replace(fit, narrow=False)
 

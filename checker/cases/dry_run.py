@@ -5,6 +5,7 @@ from __future__ import annotations
 import itertools
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
+from functools import partial
 from typing import Any
 
 from capsize.checker.cases.script import MAX_WAIT_S, Action, AwaitTimer, Earlier, Generated, Send
@@ -13,7 +14,7 @@ from capsize.checker.models.model import SpecError
 from capsize.checker.spec.arguments import Arguments, Generator, Supply
 from capsize.checker.spec.call import Request
 from capsize.checker.spec.definition import Definition, Method
-from capsize.checker.spec.ids import Bindings, IdTable, IdValue, TextWithIds, UnknownId
+from capsize.checker.spec.ids import Bindings, IdTable, IdValue, TextWithIds, UnknownId, map_leaves
 from capsize.checker.spec.machine import Machine, State
 from capsize.checker.spec.rehearsal import FIRST_NUMBER, rehearse
 from capsize.checker.spec.timers import Delay, Timer
@@ -136,7 +137,7 @@ class DryRun:
         if (move := self._machine.move(position.state, branch, values)) is None:
             return None
         case, state, timers = self._tracer.finish(position.state, branch, lines, move[1])
-        answer, seen = _with_values(branch.answer, values), dict(position.seen)
+        answer, seen = map_leaves(partial(_with_value, values), branch.answer), dict(position.seen)
         for source, value in self._rehearsal.seen_in(request.method.name, answer):
             if value not in seen.get(source, ()):
                 seen[source] = [*seen.get(source, ()), value]
@@ -183,11 +184,7 @@ def _made_up(unknown: UnknownId, number: int) -> IdValue:
     return f"{unknown.kind}-{number}" if unknown.is_text else FIRST_NUMBER + number
 
 
-def _with_values(answer: Any, values: Bindings) -> Any:
-    if isinstance(answer, dict):
-        return {_with_values(name, values): _with_values(item, values) for name, item in answer.items()}
-    if isinstance(answer, list):
-        return [_with_values(item, values) for item in answer]
-    if isinstance(answer, TextWithIds):
-        return "".join(str(_with_values(part, values)) for part in answer.parts)
-    return values.get(answer) if isinstance(answer, UnknownId) else answer
+def _with_value(values: Bindings, leaf: Any) -> Any:
+    if isinstance(leaf, TextWithIds):
+        return "".join(str(_with_value(values, part)) for part in leaf.parts)
+    return values.get(leaf) if isinstance(leaf, UnknownId) else leaf

@@ -17,6 +17,7 @@ import numpy as np
 import numpy.typing as npt
 
 from capsize.checker.checker import safety_verdict
+from capsize.checker.explain.anomalies.phrases import client
 from capsize.history.cluster.roster import Roster
 from capsize.history.cluster.timeline import RecordedFault, Timeline
 from capsize.history.columns import History
@@ -122,21 +123,16 @@ def _anomaly(write: Operation, count: int, disks: Mapping[str, Synced], figures:
     events: list[dict[str, object]] = []
     last_syncs: list[str] = []
     for node, disk in disks.items():
-        before = disk.at_ns[(disk.at_ns >= 0) & (disk.at_ns <= write.return_ns)]
-        if len(before):
-            last_ns = int(before[-1])
-            events.append({"node": node, "ev": "had last synced", "at_s": last_ns / 1e9})
-            last_syncs.append(f"{node} had last synced at {seconds(last_ns)}")
-        else:
-            events.append({"node": node, "ev": "had synced nothing in this run", "at_s": None})
-            last_syncs.append(f"{node} had synced nothing in this run")
+        last_ns = int(disk.at_ns[disk.at_ns <= write.return_ns].max(initial=-1))
+        had, at_s = ("had last synced", last_ns / 1e9) if last_ns >= 0 else ("had synced nothing in this run", None)
+        events.append({"node": node, "ev": had, "at_s": at_s})
+        last_syncs.append(f"{node} {had}" if at_s is None else f"{node} {had} at {seconds(last_ns)}")
     synced = {node: disk.around(write.call_ns, write.return_ns) for node, disk in disks.items()}
     some = any(time <= write.return_ns for times in synced.values() for time in times)
     older = ", but only data from before the call" if some and not count else ""
-    client = f"p{write.process} on {write.node}" if write.node else f"p{write.process}"
     because = (
-        f"Client {client} called {write.f} at {seconds(write.call_ns)} and got ok at {seconds(write.return_ns)}, "
-        f"but only {count} of {len(disks)} nodes had synced anything since the call.",
+        f"Client {client(write)} called {write.f} at {seconds(write.call_ns)} and got ok at "
+        f"{seconds(write.return_ns)}, but only {count} of {len(disks)} nodes had synced anything since the call.",
         f"By then, {joined(last_syncs)}{older}.",
         f"The same holds for {figures['before_durable']:,} of {figures['acknowledged']:,} acknowledged writes: a "
         "power failure at that moment loses them.",

@@ -19,7 +19,6 @@ import numpy as np
 from capsize.checker.budget import Budget
 from capsize.checker.cluster.crashed import crashed_nodes, describe_end, lasting_ends
 from capsize.checker.cluster.probe_text import fact, in_a_sentence
-from capsize.checker.cluster.readmission import refusals
 from capsize.checker.cluster.trouble import trouble_after_heal
 from capsize.checker.failure_reasons import NO_ANSWER, NOT_LEADER, reason_of, unknown_replies, why_failed
 from capsize.checker.lack_of_evidence import lack_of_evidence
@@ -27,6 +26,7 @@ from capsize.checker.liveness.limits import LAST_TRY_S, Limits
 from capsize.checker.liveness.limits import LINE as LIMITS
 from capsize.checker.liveness.requests import KEY_PROBE, READ_PROBE, WRITE_PROBE
 from capsize.checker.models.model import Model, typed
+from capsize.history.cluster.roster import Roster
 from capsize.history.cluster.script_lines import scripted_objects
 from capsize.history.cluster.timeline import SCENARIO, Line, RecordedFault, Timeline, names
 from capsize.history.cluster.unused_disks import UNUSED_DISKS, found_no_disk_in_use
@@ -255,7 +255,7 @@ def _liveness(history: History, final: FinalReads, harness: Finding) -> Finding:
 
 
 def _harness(history: History, timeline: Timeline, final: FinalReads) -> Finding:
-    refused = refusals(timeline)  # a member that the system refuses is no mistake of the tool
+    refused = Roster(timeline).refused  # a member that the system refuses is no mistake of the tool
     crashed = crashed_nodes(history)
     because = [
         f"fault {fault.name} on {', '.join(fault.targets)}: {_error(line)}" if fault.targets else _error(line)
@@ -311,17 +311,16 @@ class FinalReads:
 
 def final_reads(history: History, nodes: Sequence[str]) -> FinalReads:
     """Count the reads that are marked final, on `nodes` or else on every node that appears in them."""
-    began = Timeline.of(history).began_ns("final")
+    timeline = Timeline.of(history)
+    began = timeline.began_ns("final")
+    phase = JsonObject(timeline.phases["final"].value if "final" in timeline.phases else {})
     answered: dict[str, set[Any]] = defaultdict(set)
     refused: dict[str, set[Any]] = defaultdict(set)
     served: dict[str, int] = {}
     reads = [] if began is None else _marked_final(history, began)
     earlier = history if began is None else history.take(np.flatnonzero(history.columns.call_ns < began))
     everything = set(map(typed, (*earlier.keys(), *(op.key for op in reads))))
-    everything -= set(map(typed, scripted_objects(Timeline.of(history))))
-    if began is not None:
-        unreadable = JsonObject(Timeline.of(history).phases["final"].value).array("without_query")
-        everything -= {typed(freeze(key)) for key in unreadable}
+    everything -= set(map(typed, (*scripted_objects(timeline), *map(freeze, phase.array("without_query")))))
     if "txn" in history.words:  # a transaction has no key of its own; its final reads name their keys
         everything.discard(None)
     asked: set[tuple[str, Any]] = set()
@@ -341,7 +340,7 @@ def final_reads(history: History, nodes: Sequence[str]) -> FinalReads:
             refused[node] |= keys
     where = list(nodes) or sorted({node for node, _ in asked})
     anywhere = set[Any]().union(*answered.values())
-    if began is not None and Timeline.of(history).phases["final"].value.get("one_refusal") is True:
+    if phase.get("one_refusal") is True:
         refused.update(dict.fromkeys(refused, everything))  # the node was not asked for the other keys
     excused = {node: (refused[node] & anywhere) - answered[node] for node in where}
     missing = {node: len(everything - answered[node] - excused[node]) for node in where}

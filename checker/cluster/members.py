@@ -15,7 +15,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from capsize.checker.checker import safety_verdict
@@ -42,14 +41,6 @@ class Members(NamedTuple):
     def __str__(self) -> str:
         learners = f" and the learners {', '.join(self.learners)}" if self.learners else ""
         return f"the voters {', '.join(self.voters) or '(none)'}{learners}"
-
-
-@dataclass(frozen=True, slots=True)
-class Orders:
-    """The members that there should be; None if that is unknown. `open` may be anything."""
-
-    members: Members | None
-    open: frozenset[str]
 
 
 def check_members(history: History) -> Verdict | None:
@@ -90,24 +81,24 @@ def _doubt(anomaly: Anomaly, line: JsonObject, timeline: Timeline) -> str | None
 
 def compare_members(line: JsonObject, timeline: Timeline) -> tuple[dict[str, Members], Anomaly | None]:
     """Return the answers that count, and what is wrong with them if they stay as they are."""
-    roster = Roster(timeline)
-    orders = _orders(line, timeline, roster)
+    roster, ordered = Roster(timeline), line.child("ordered")
+    open_nodes = _open_nodes(ordered, timeline, roster)
     left_out = {*roster.ever("damages", declared=True), *line.texts("behind")}
     answers = {
         node: _members(line.child("answers").child(node)) for node in line.child("answers") if node not in left_out
     }
     # A node that was removed need not know it.
-    settled = [members for node, members in answers.items() if node not in orders.open] or list(answers.values())
+    settled = [members for node, members in answers.items() if node not in open_nodes] or list(answers.values())
     answers = {
         node: members
         for node, members in answers.items()
-        if node not in orders.open or all(node in each.voters for each in (members, *settled))
+        if node not in open_nodes or all(node in each.voters for each in (members, *settled))
     }
     if len(set(answers.values())) > 1:
         return answers, _differ(answers, line)
-    if not answers or orders.members is None:
+    if not answers or "voters" not in ordered or "by-hand" in timeline.phases:  # a test may change members at will
         return answers, None
-    anomaly = _wrong(answers, orders.members, orders.open, line)
+    anomaly = _wrong(answers, _members(ordered), open_nodes, line)
     if anomaly is not None and facts_of(anomaly).kind == MOVED and roster.moves_votes:
         return answers, None
     return answers, anomaly
@@ -117,15 +108,13 @@ def _members(listed: JsonObject) -> Members:
     return Members(tuple(sorted(listed.texts("voters"))), tuple(sorted(listed.texts("learners"))))
 
 
-def _orders(line: JsonObject, timeline: Timeline, roster: Roster) -> Orders:
-    ordered, faults = line.child("ordered"), timeline.faults.values()
+def _open_nodes(ordered: JsonObject, timeline: Timeline, roster: Roster) -> set[str]:
+    faults = timeline.faults.values()
     unhealed = (fault for fault in faults if fault.errors or (fault.landed is not None and fault.healed is not True))
     unsettled = {node for fault in unhealed if "forgets" in (fault.facts.does or ()) for node in fault.aimed_at}
     if timeline.errors:  # the last attempt to add them may have failed
         unsettled.update(ordered.texts("removed"))
-    is_known = "by-hand" not in timeline.phases  # a test may change the members as it likes
-    members = _members(ordered) if is_known and "voters" in ordered else None
-    return Orders(members, frozenset({*ordered.texts("open"), *unsettled, *roster.refused}))
+    return {*ordered.texts("open"), *unsettled, *roster.refused}
 
 
 def _differ(answers: Mapping[str, Members], line: JsonObject) -> Anomaly:

@@ -20,7 +20,6 @@ from bisect import bisect_left
 from collections.abc import Mapping
 from typing import Any
 
-from capsize.checker.budget import Budget
 from capsize.checker.checker import safety_verdict
 from capsize.checker.cluster.polled_hints import Era, Hint
 from capsize.checker.cluster.polled_positions import Positions
@@ -38,49 +37,43 @@ MAX_FAULTS = 3
 """How many of the faults before an anomaly it names."""
 
 
-class PolledState:
-    """The checker. Without polls it gives no finding, and its figures show `polls: 0`."""
-
-    name = NAME
-
-    def check(self, history: History, budget: Budget) -> Verdict:
-        """Check the `status` lines of a recording. Cost: linear in them, and in the history for each hint."""
-        del budget
-        timeline = Timeline.of(history)
-        parts = list(by_group(history))
-        polls = [status for part in parts for status in Timeline.of(part).statuses]
-        if not polls:
-            return Verdict(NAME, {}, figures={"polls": 0})
-        eras = [Era(part, answers) for part in parts for answers in _split_at_rollbacks(Timeline.of(part))]
-        anomalies: dict[tuple[str, str], Anomaly] = {}
-        doubts: dict[tuple[str, str], str] = {}
-        notes: dict[tuple[str, str], str] = {}
-        hints = (hint for era in eras for hint in (*era.hints(), *Positions(era).hints()))
-        for hint in sorted(hints, key=lambda hint: hint.answers[-1].time_ns):
-            group = hint.answers[0].line.get("group")
-            where = "" if group is None else f" in group {group}"
-            subject = hint.name, hint.subject + where
-            if hint.is_note:
-                notes.setdefault(subject, f"{hint.because[0].rstrip('.')}{where}")
-            elif hint.doubt is not None:
-                doubts.setdefault(subject, f"{hint.name}{where}, {hint.doubt}: {hint.because[0]}")
-            elif subject not in anomalies:
-                anomalies[subject] = in_group(_describe(hint, timeline), group)
-        for status in polls:
-            if status.line.get("wrong") and not is_recovering(timeline, status.time_ns):
-                anomaly = in_group(_reported_by_adapter(status), status.line.get("group"))
-                anomalies.setdefault((anomaly.name, status.node), anomaly)
-        figures: dict[str, Any] = {
-            "polls": len(polls),
-            "terms_led": sum(len({status.term for status in era.leaders}) for era in eras),
-            "highest_term": max((status.term for status in polls if status.term is not None), default=None),
-            "terms_lower_after_restart": sum(era.count_lower_terms() for era in eras),
-        }
-        if noted := [note for subject, note in notes.items() if subject not in anomalies]:
-            figures["notes"] = noted
-        if doubts and not anomalies:
-            return Verdict(NAME, {Axis.SAFETY: Finding("unknown", tuple(doubts.values()))}, figures=figures)
-        return safety_verdict(NAME, tuple(anomalies.values()), figures)
+def check_polls(history: History) -> Verdict:
+    """Check the `status` lines, if there are any. Cost: linear in them, and in the history for each hint."""
+    timeline = Timeline.of(history)
+    parts = list(by_group(history))
+    polls = [status for part in parts for status in Timeline.of(part).statuses]
+    if not polls:
+        return Verdict(NAME, {}, figures={"polls": 0})
+    eras = [Era(part, answers) for part in parts for answers in _split_at_rollbacks(Timeline.of(part))]
+    anomalies: dict[tuple[str, str], Anomaly] = {}
+    doubts: dict[tuple[str, str], str] = {}
+    notes: dict[tuple[str, str], str] = {}
+    hints = (hint for era in eras for hint in (*era.hints(), *Positions(era).hints()))
+    for hint in sorted(hints, key=lambda hint: hint.answers[-1].time_ns):
+        group = hint.answers[0].line.get("group")
+        where = "" if group is None else f" in group {group}"
+        subject = hint.name, hint.subject + where
+        if hint.is_note:
+            notes.setdefault(subject, f"{hint.because[0].rstrip('.')}{where}")
+        elif hint.doubt is not None:
+            doubts.setdefault(subject, f"{hint.name}{where}, {hint.doubt}: {hint.because[0]}")
+        elif subject not in anomalies:
+            anomalies[subject] = in_group(_describe(hint, timeline), group)
+    for status in polls:
+        if status.line.get("wrong") and not is_recovering(timeline, status.time_ns):
+            anomaly = in_group(_reported_by_adapter(status), status.line.get("group"))
+            anomalies.setdefault((anomaly.name, status.node), anomaly)
+    figures: dict[str, Any] = {
+        "polls": len(polls),
+        "terms_led": sum(len({status.term for status in era.leaders}) for era in eras),
+        "highest_term": max((status.term for status in polls if status.term is not None), default=None),
+        "terms_lower_after_restart": sum(era.count_lower_terms() for era in eras),
+    }
+    if noted := [note for subject, note in notes.items() if subject not in anomalies]:
+        figures["notes"] = noted
+    if doubts and not anomalies:
+        return Verdict(NAME, {Axis.SAFETY: Finding("unknown", tuple(doubts.values()))}, figures=figures)
+    return safety_verdict(NAME, tuple(anomalies.values()), figures)
 
 
 def _split_at_rollbacks(timeline: Timeline) -> list[list[Status]]:

@@ -29,7 +29,7 @@ MIN_REFUSED_S = 10.0
 def check_readmission(history: History) -> Verdict:
     """Check the `member-refused` lines of a recording; without any, the verdict has no axes."""
     timeline = Timeline.of(history)
-    lines = refusals(timeline)
+    lines = Roster(timeline).refused
     if not lines:
         return Verdict(NAME, {})
     excuses = [_excuse(line, timeline) for line in lines.values()]
@@ -40,11 +40,6 @@ def check_readmission(history: History) -> Verdict:
     return Verdict(
         NAME, {Axis.COVERAGE: Finding("unknown", tuple(dict.fromkeys(filter(None, excuses))))}, figures=figures
     )
-
-
-def refusals(timeline: Timeline) -> dict[str, Mapping[str, Any]]:
-    """Return what the history says about each removed node that the system refused to add again."""
-    return Roster(timeline).refused
 
 
 def _excuse(line: Mapping[str, Any], timeline: Timeline) -> str | None:

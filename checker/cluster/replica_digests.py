@@ -14,7 +14,6 @@ from collections import Counter, defaultdict
 from collections.abc import Hashable, Mapping, Sequence
 from typing import Any
 
-from capsize.checker.budget import Budget
 from capsize.checker.checker import safety_verdict
 from capsize.checker.cluster.health import final_reads
 from capsize.checker.cluster.trouble import trouble_after_heal
@@ -35,52 +34,46 @@ NodeDigest = tuple[str, str]
 """A node and the digest it reported."""
 
 
-class ReplicaDigests:
-    """The checker. Without digests it gives no finding."""
-
-    name = NAME
-
-    def check(self, history: History, budget: Budget) -> Verdict:
-        """Check the last `replicas` line."""
-        del budget
-        timeline = Timeline.of(history)
-        lines = timeline.lines(NAME)
-        if not lines:
-            return Verdict(NAME, {}, figures={"compared": 0})
-        answers = lines[-1].value
-        where = _by_digest(answers)
-        differing = ((at, list(groups.values())) for at, groups in sorted(where.items()) if len(groups) > 1)
-        anomalies = [_diverged(at, groups, answers) for at, groups in differing]
-        doubts: list[str] = []
-        if anomalies and answers.get("differed_once"):
-            doubts.append(f"{anomalies[0].because[0].rstrip('.')}, but they said so only once")
-            anomalies = []
-        stuck, excused, trouble = _stuck(answers, history), Roster(timeline).excused(), trouble_after_heal(timeline)
-        left: dict[str, Mapping[str, Any]] = {}
-        for node, position in stuck.items():
-            if node in excused:
-                if not excused[node].is_certain:
-                    doubts.append(f"{node} lacked entries in the end, but {excused[node].reason}")
-            elif trouble:
-                doubts.append(f"{node} lacked entries in the end, but {trouble.reason}")
-            else:
-                left[node] = position
-        if left:
-            anomalies.append(_behind(left, answers))
-        figures = {
-            "compared": sum(len(alike) for groups in where.values() for alike in groups.values()),
-            "points": len(where),
-            "failed": dict(answers.get("failed", {})),
-            "behind": dict(answers.get("behind", {})),
-        }
-        if doubts and not anomalies:
-            return Verdict(NAME, {Axis.SAFETY: Finding("unknown", tuple(doubts))}, figures=figures)
-        unchecked = {
-            f"the replica of {node}": excused[node].reason if node in excused else why
-            for node, why in _uncompared(answers).items()
-            if node not in left
-        }
-        return safety_verdict(NAME, anomalies, {**figures, "unchecked": unchecked} if unchecked else figures)
+def check_replicas(history: History) -> Verdict:
+    """Check the last `replicas` line. Without digests the verdict has no finding."""
+    timeline = Timeline.of(history)
+    lines = timeline.lines(NAME)
+    if not lines:
+        return Verdict(NAME, {}, figures={"compared": 0})
+    answers = lines[-1].value
+    where = _by_digest(answers)
+    differing = ((at, list(groups.values())) for at, groups in sorted(where.items()) if len(groups) > 1)
+    anomalies = [_diverged(at, groups, answers) for at, groups in differing]
+    doubts: list[str] = []
+    if anomalies and answers.get("differed_once"):
+        doubts.append(f"{anomalies[0].because[0].rstrip('.')}, but they said so only once")
+        anomalies = []
+    stuck, excused, trouble = _stuck(answers, history), Roster(timeline).excused(), trouble_after_heal(timeline)
+    left: dict[str, Mapping[str, Any]] = {}
+    for node, position in stuck.items():
+        if node in excused:
+            if not excused[node].is_certain:
+                doubts.append(f"{node} lacked entries in the end, but {excused[node].reason}")
+        elif trouble:
+            doubts.append(f"{node} lacked entries in the end, but {trouble.reason}")
+        else:
+            left[node] = position
+    if left:
+        anomalies.append(_behind(left, answers))
+    figures = {
+        "compared": sum(len(alike) for groups in where.values() for alike in groups.values()),
+        "points": len(where),
+        "failed": dict(answers.get("failed", {})),
+        "behind": dict(answers.get("behind", {})),
+    }
+    if doubts and not anomalies:
+        return Verdict(NAME, {Axis.SAFETY: Finding("unknown", tuple(doubts))}, figures=figures)
+    unchecked = {
+        f"the replica of {node}": excused[node].reason if node in excused else why
+        for node, why in _uncompared(answers).items()
+        if node not in left
+    }
+    return safety_verdict(NAME, anomalies, {**figures, "unchecked": unchecked} if unchecked else figures)
 
 
 def _stuck(answers: Mapping[str, Any], history: History) -> dict[str, Mapping[str, Any]]:

@@ -76,7 +76,7 @@ def trouble_between(
     timeline: Timeline, start_ns: int, end_ns: int = END_NS, *, kinds: Collection[Kind] = tuple(Kind)
 ) -> Trouble | None:
     """Return trouble that may explain a stall in the closed interval; None if there was none."""
-    return next((trouble for trouble in find_troubles(timeline, start_ns, end_ns) if trouble.kind in kinds), None)
+    return next((trouble for trouble in every_trouble(timeline, start_ns, end_ns) if trouble.kind in kinds), None)
 
 
 def trouble_before_crash(timeline: Timeline, time_ns: int) -> Trouble | None:
@@ -90,10 +90,10 @@ def trouble_after_heal(timeline: Timeline) -> Trouble | None:
     return trouble_between(timeline, timeline.began_ns("recover") or 0)
 
 
-def find_troubles(timeline: Timeline, start_ns: int = 0, end_ns: int = END_NS) -> list[Trouble]:
-    """Return the first trouble of each kind in the closed interval. Shortages come first: they slow a machine, too."""
+def find_troubles(timeline: Timeline) -> list[Trouble]:
+    """Return the first trouble of each kind. Shortages come first: they slow a machine, too."""
     first: dict[Kind, Trouble] = {}
-    for trouble in every_trouble(timeline, start_ns, end_ns):
+    for trouble in every_trouble(timeline):
         first.setdefault(trouble.kind, trouble)
     return list(first.values())
 

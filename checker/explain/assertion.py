@@ -14,8 +14,8 @@ from typing import Any
 
 from capsize.checker.budget import Budget
 from capsize.checker.explain.anomalies.case import MAX_STEPS, Case, Match
-from capsize.checker.explain.anomalies.phrases import counted, sentence
-from capsize.checker.explain.minimize.ddmin import Item, SearchBudget, smallest
+from capsize.checker.explain.anomalies.phrases import sentence
+from capsize.checker.explain.minimize.ddmin import Item, SearchBudget, without_groups
 from capsize.checker.explain.minimize.generic import cut_off
 from capsize.checker.linearizability.object_search import searched
 from capsize.checker.linearizability.outcome import Legal
@@ -27,6 +27,7 @@ from capsize.checker.spec.text import assertion_of, brief, call_text
 from capsize.checker.spec.timers import RUN_TIMER
 from capsize.history.columns import History
 from capsize.history.operation import Operation, thaw
+from capsize.text.formatting import count
 
 SEARCH_STEPS = 4
 """Steps of the best-first search that count as one step of an explanation."""
@@ -120,11 +121,11 @@ def as_assertion(name: str, failure: Failure, case: Case, model: Model[Any], bud
     if not model.is_spec:  # the sentences take names such as "delete" for the built-in operations
         because += case.steps(*(item.shown for item in shown[-MAX_DESCRIBED:]))
     if timers := len(steps) - len(needed):
-        because.append(f"Between these operations, {counted(timers, 'timer')} ran.")
+        because.append(f"Between these operations, {count(timers, 'timer')} ran.")
     if needless := sum(item.shown.f != RUN_TIMER for item in failure.order) - len(needed):
-        because.append(f"Left out: {counted(needless, 'operation')} without which the model expects the same.")
+        because.append(f"Left out: {count(needless, 'operation')} without which the model expects the same.")
     if earlier := len(needed) + 1 - len(shown):
-        because.append(f"Not shown: {counted(earlier, 'earlier operation')} that led to this state.")
+        because.append(f"Not shown: {count(earlier, 'earlier operation')} that led to this state.")
     is_confirmed = not earlier and not model.is_spec and budget.confirmed([item.checked for item in shown], model)
     wrong = failure.wrong.shown
     assertion = assertion_of(wrong, failure.why, failure.state)
@@ -150,21 +151,18 @@ def _needed(failure: Failure, model: Model[Any], budget: SearchBudget) -> list[I
     def gives_up() -> bool:
         return replay.transitions.steps > SEARCH_STEPS * budget.left // 2
 
+    def fails_alike(order: list[Item]) -> bool:
+        try:
+            same = replay.failure(order, failure.wrong)
+        except Exception:  # the user's model need not cope with an id that no operation has created
+            replay.transitions.steps += len(order)
+            return False
+        return same is not None and same.why == failure.why
+
     def reduce(order: list[Item], groups: list[list[Item]]) -> list[Item]:
-        def rest(kept: list[list[Item]]) -> list[Item]:
-            staying = set(map(id, kept))
-            dropped = {id(item) for group in groups if id(group) not in staying for item in group} - {*map(id, pinned)}
-            return [item for item in order if id(item) not in dropped]
-
-        def attempt(kept: list[list[Item]]) -> list[list[Item]] | None:
-            try:
-                same = replay.failure(rest(kept), failure.wrong)
-            except Exception:  # the user's model need not cope with an id that no operation has created
-                replay.transitions.steps += len(order)
-                return None
-            return kept if same is not None and same.why == failure.why else None
-
-        return rest(smallest(groups, attempt, size=len(groups), gives_up=gives_up))
+        staying = set(map(id, pinned))
+        unpinned = [[item for item in group if id(item) not in staying] for group in groups]
+        return without_groups(order, unpinned, fails_alike, gives_up, size=len(groups))
 
     order = reduce(list(failure.order), [[item] for item in queries])
     order = _without_loops(order, pinned, replay)

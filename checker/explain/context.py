@@ -32,24 +32,17 @@ class Context:
     """The nodes whose data differed in the end from that of most replicas."""
 
     @classmethod
-    def of(
-        cls,
-        history: History,
-        traces: Iterable[TraceEvent] = (),
-        origin: int | None = None,
-        keys: Iterable[Value] | None = None,
-    ) -> Context:
+    def of(cls, history: History, traces: Iterable[TraceEvent], origin: int | None, keys: Iterable[Value]) -> Context:
         """Gather what is known around `history`. Cost: linear, and a sort of the events that are kept.
 
         `origin` is the start of the run on the traces' clock, if it was recorded; else it follows from the answers.
-        If `keys` are given, only the log entries of operations on them are kept.
+        Only the log entries of operations on `keys` are kept.
         """
-        indices = None if keys is None else _indices(history, keys, placed=origin is not None)
+        indices = _indices(history, keys, placed=origin is not None)
         events = [
             event
             for event in traces
-            if event.ev in _KEPT
-            and (indices is None or event.ev not in _OF_ENTRIES or any(item["i"] in indices for item in event.e))
+            if event.ev in _KEPT and (event.ev not in _OF_ENTRIES or any(item["i"] in indices for item in event.e))
         ]
         placed = (origin, 0) if origin is not None else computed_origin_ns(history, _applied(events))
         in_time = tuple(sorted(events, key=lambda event: event.mono))

@@ -9,11 +9,13 @@ from typing import TYPE_CHECKING, Any, cast
 
 from capsize.checker.checker import rollbacks_in
 from capsize.checker.explain.anomalies.case import Case, Match, ends_before
+from capsize.checker.explain.anomalies.phrases import server
 from capsize.checker.explain.context import Context, fate_of
 from capsize.checker.explain.effects import READS
 from capsize.checker.explain.minimize.ddmin import SearchBudget
 from capsize.checker.explain.proof import NOT_LINEARIZABLE, smallest_proof
 from capsize.checker.explain.roles import ROLES, RoleHistory
+from capsize.checker.linearizability import key_prefix
 from capsize.checker.models import as_delivered
 from capsize.checker.models.model import Model, plain
 from capsize.checker.rollbacks.eras import surviving
@@ -34,10 +36,6 @@ MAX_EXPLAINED = 200
 """Anomalies of a verdict that are explained; the others stay as the engine returned them."""
 STEPS = 50_000
 """Steps for the explanation of one anomaly; all anomalies of a verdict together may use four times as many."""
-
-
-def _at_key(key: Value) -> str:
-    return "" if key is None else f"key {plain(key)}: "
 
 
 def _on(key: Value) -> str:
@@ -71,7 +69,7 @@ def explained(
     axes = dict(verdict.axes)
     safety = axes.get(Axis.SAFETY)
     if safety is not None:
-        replaced = {f"{_at_key(old.key)}{line}" for old, new in pairs if new is not old for line in old.because}
+        replaced = {f"{key_prefix(old.key)}{line}" for old, new in pairs if new is not old for line in old.because}
         because = [line for line in safety.because if line not in replaced]
         because += [f"{new.name}{_on(new.key)}: {new.because[0]}" for old, new in pairs if new is not old]
         axes[Axis.SAFETY] = Finding(safety.valid, tuple(because))
@@ -79,12 +77,7 @@ def explained(
 
 
 def explain(
-    anomaly: Anomaly,
-    history: History,
-    model: Model[Any],
-    context: Context | None = None,
-    roles: RoleHistory | None = None,
-    budget: SearchBudget | None = None,
+    anomaly: Anomaly, history: History, model: Model[Any], context: Context, roles: RoleHistory, budget: SearchBudget
 ) -> Anomaly:
     """Return `anomaly` with its smallest proven witness, its name and its argument; unchanged if none is proven.
 
@@ -102,17 +95,15 @@ def explain(
     model = as_delivered(model, everything)
     numbers = {op.identity: int(row) for op, row in zip(everything, part.columns.row, strict=True)}
     until = _until(anomaly, everything, numbers)
-    context = context or Context.of(history)
     case = Case(anomaly.key, (), everything, numbers, context, history.timed, until, _decimals(history, everything))
-    budget = budget or SearchBudget(STEPS)
     proof = smallest_proof(case, model, budget)
     if proof is None:
         return anomaly
     shown = {op.identity: op for op in (*proof.beside, *(item.shown for item in proof.items))}
     witness = sorted(shown.values(), key=lambda op: op.call)
     answered = [(item.shown, case.number(item.shown)) for item in proof.items]
-    known = [] if roles is None else roles.sentences(sorted(answered, key=lambda pair: pair[0].call))
-    outdated = None if roles is None or proof.wrong is not None else _replaced_leader(proof, case, roles)
+    known = roles.sentences(sorted(answered, key=lambda pair: pair[0].call))
+    outdated = None if proof.wrong is not None else _replaced_leader(proof, case, roles)
     because = proof.because
     if outdated is not None:
         because = [outdated[1], *because]
@@ -158,14 +149,12 @@ def _replaced_leader(proof: Match, case: Case, roles: RoleHistory) -> tuple[Oper
     if len(outdated) != 1 or len(reads) < 2:
         return None
     op, facts = outdated[0]
-    node, role = facts.get("node") or op.meta.get("served_by") or op.node, ROLES[facts["role"]]
+    node, role = facts.get("node") or server(op), ROLES[facts["role"]]
     while_led = f"{node} was {role} of term {facts['term']} while {facts['leader']} led term {facts['led']}"
     return op, f"{case.opening(op)}, but {while_led}."
 
 
-def _wrong_answer(
-    op: Operation | None, case: Case, roles: RoleHistory | None, witness: Sequence[Operation]
-) -> dict[str, Any]:
+def _wrong_answer(op: Operation | None, case: Case, roles: RoleHistory, witness: Sequence[Operation]) -> dict[str, Any]:
     """Return what is known about the answer that the argument proves wrong; {} if it singles out none."""
     if op is None:
         return {}
@@ -191,7 +180,7 @@ def _wrong_answer(
     )
     if own is not None and others and all(position is not None and position[0] <= own[0] for position in others):
         facts["up_to_date"] = True  # so the node's role does not explain the answer
-    return {"wrong": facts | ({} if roles is None else roles.answered(op, case.everything))}
+    return {"wrong": facts | roles.answered(op, case.everything)}
 
 
 def _until(anomaly: Anomaly, everything: Sequence[Operation], numbers: Any) -> int:

@@ -7,8 +7,9 @@ from __future__ import annotations
 
 import re
 from bisect import bisect_left
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, field
+from operator import attrgetter
 from typing import TYPE_CHECKING, Any
 
 from capsize.checker.models.model import typed
@@ -42,7 +43,7 @@ class Messages:
         """Keep a message of a trace if it may carry a client's request."""
         if event.ev not in ("send", "recv") or not event.msg:
             return
-        message: Mapping[str, Any] = event.msg
+        message = event.msg
         kind, sent = str(message.get("type")), event.ev == "send"
         if not OF_RAFT.search(kind):
             other = str(message.get("to" if sent else "from"))
@@ -56,8 +57,8 @@ class Messages:
         """
         if "term" in op.meta:  # the server says itself who answered
             return node
-        mine = self.by_node.get(node, [])
-        during = mine[bisect_left(mine, start_ns, key=_when) : bisect_left(mine, end_ns, key=_when)]
+        mine, when = self.by_node.get(node, []), attrgetter("at_ns")
+        during = mine[bisect_left(mine, start_ns, key=when) : bisect_left(mine, end_ns, key=when)]
         asked = [index for index, message in enumerate(during) if message.sent]
         passed_on = [index for index in asked if _carries(during[index], op)]
         answers = {
@@ -83,10 +84,6 @@ def rivals_of(op: Operation, everything: Sequence[Operation]) -> int:
         and (other.ret is None or other.ret > op.call)
         for other in everything
     )
-
-
-def _when(message: Message) -> int:
-    return message.at_ns
 
 
 def _carries(message: Message, op: Operation) -> bool:

@@ -133,20 +133,11 @@ class _Ordering:
     def _orders(self, start: Any, *, complete: bool) -> PartialLinearizations | None:
         if self.first is None:
             return None
-        kept = [*self.best.values(), *self.ending_at.values(), self.first]
-        kinds = list(dict.fromkeys((order, refused) for order, _, refused in kept))
-        states = {order: found for order, found, _ in kept}
-        each = tuple(
-            PartialLinearization(order, tuple(map(self.model.describe_state, states[order])), refused)
-            for order, refused in kinds
-        )
-        position_of = {(order, refused): number for number, (order, refused) in enumerate(kinds)}
-        of = tuple(
-            position_of[self.best[position][0], self.best[position][2]] if position in self.best else -1
-            for position in range(len(self.operations))
-        )
-        longest = position_of[self.first[0], self.first[2]]
-        return PartialLinearizations(each, of, longest, self.model.describe_state(start), complete=complete)
+        ends = list(dict.fromkeys([*self.best.values(), *self.ending_at.values(), self.first]))
+        describe = self.model.describe_state
+        each = tuple(PartialLinearization(order, tuple(map(describe, states)), why) for order, states, why in ends)
+        of = tuple(ends.index(self.best[at]) if at in self.best else -1 for at in range(len(self.operations)))
+        return PartialLinearizations(each, of, ends.index(self.first), describe(start), complete=complete)
 
 
 def _happened(op: Operation) -> bool:

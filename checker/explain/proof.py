@@ -14,13 +14,14 @@ from importlib import import_module
 from typing import Any
 
 from capsize.checker.explain.anomalies.case import MAX_STEPS, Case, Match, as_they_are, ends_before
-from capsize.checker.explain.anomalies.phrases import counted, listed
+from capsize.checker.explain.anomalies.phrases import listed
 from capsize.checker.explain.effects import PLAIN_WRITES, READS, observed, reads_and_writes_only, written
 from capsize.checker.explain.minimize.ddmin import STEPS_TO_CONFIRM, Item, SearchBudget
 from capsize.checker.models import MODELS
 from capsize.checker.models.model import Model, plain, same
 from capsize.history.operation import Operation, Value
 from capsize.history.previous import previous_in
+from capsize.text.formatting import count
 
 NOT_LINEARIZABLE = "not-linearizable"
 """The name of an anomaly that no pattern fits."""
@@ -103,7 +104,7 @@ def _narrowed(case: Case, model: Model[Any], budget: SearchBudget) -> Match | No
         more = sum(plain(op.value) in values and op.identity not in shown for op in puts)
         if more:
             sentences.append(
-                f"{counted(more, 'more enqueue')} of the same left out: in every order, those elements came and went "
+                f"{count(more, 'more enqueue')} of the same left out: in every order, those elements came and went "
                 "without affecting the operations shown."
             )
     summary, wrong = _first_impossible(case, proof, model)
@@ -184,4 +185,4 @@ def _without_pattern(case: Case, model: Model[Any], writers: list[Operation], *,
 
 
 def _no_order(operations: int) -> str:
-    return f"No order of these {counted(operations, 'operation')} explains all their results."
+    return f"No order of these {count(operations, 'operation')} explains all their results."

@@ -11,6 +11,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
+from capsize.checker.explain.anomalies.phrases import server
 from capsize.checker.explain.forwarding import Messages, rivals_of
 from capsize.history.cluster.node_status import LETTERS, Role, Status, proven_roles
 from capsize.history.cluster.timeline import Timeline
@@ -82,7 +83,7 @@ class RoleHistory:
         reported: list[str] = []
         claims: list[str] = []
         for op, number in operations:
-            node = str(op.meta.get("served_by") or op.node or "")
+            node = server(op)
             if not node or op.outcome != "ok" or op.return_ns is None:
                 continue
             by = self._answered_by(op, node)
@@ -95,7 +96,9 @@ class RoleHistory:
                 )
                 verb = verb if by in (None, node) else f"{node} passed {number} on to {by}, which answered it"
                 known = traced if (by or node) in self.traced else reported
-                known.append(f"{verb} as {ROLES[was[0]]} of term {was[1]}{self._led(by or node, op, was)}")
+                newer = self._newer_leader(by or node, op, was)
+                led = "" if newer is None else f", while {newer[1]} was leader of term {newer[0]}"
+                known.append(f"{verb} as {ROLES[was[0]]} of term {was[1]}{led}")
             elif polled := self.last_polled(node, op.call_ns, op.return_ns):
                 if op.call_ns - polled.time_ns > MAX_POLL_AGE_NS:
                     continue
@@ -112,18 +115,15 @@ class RoleHistory:
         `node` is another node than the client asked if that passed `op` on; `through` is the one that the client asked.
         `everything` has the operations on the same key. A follower is named only if it is certain that it answered.
         """
-        asked = str(op.meta.get("served_by") or op.node or "")
+        asked = server(op)
         node = self._answered_by(op, asked, rivals_of(op, everything))
         was = self.during(node, op.call_ns, op.return_ns) if node is not None and op.return_ns is not None else None
         if node is None or was is None or (was[0] != "L" and not op.meta.get("served_by")):
             return {}
         newer = self._newer_leader(node, op, was)
         through = {} if node == asked else {"node": node, "through": asked}
-        return (
-            through
-            | {"role": was[0], "term": was[1]}
-            | ({} if newer is None else {"leader": newer[1], "led": newer[0]})
-        )
+        led = {} if newer is None else {"leader": newer[1], "led": newer[0]}
+        return {**through, "role": was[0], "term": was[1], **led}
 
     def _answered_by(self, op: Operation, asked: str, rivals: int = 0) -> str | None:
         """Return the node that answered `op`, as far as messages show it; None if that is open."""
@@ -131,10 +131,6 @@ class RoleHistory:
             return asked
         origin, slack = self.placed
         return self.messages.answered_by(op, asked, origin + op.call_ns - slack, origin + op.return_ns + slack, rivals)
-
-    def _led(self, node: str, op: Operation, was: tuple[str, int]) -> str:
-        newer = self._newer_leader(node, op, was)
-        return "" if newer is None else f", while {newer[1]} was leader of term {newer[0]}"
 
     def _newer_leader(self, node: str, op: Operation, was: tuple[str, int]) -> tuple[int, str] | None:
         """Return the (term, name) of the leader of a newer term at the same time; None if no leader is proven."""

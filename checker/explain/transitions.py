@@ -8,10 +8,12 @@ history that is legal for the model is legal for its registers.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Any, Literal
 
+from capsize.checker.explain.anomalies.ledger import elements_of
 from capsize.checker.explain.effects import deleted_nothing
 from capsize.checker.explain.minimize.ddmin import Item
 from capsize.checker.models import CasRegister, Counter, Inconsistent, KeyValue, Model, MultiRegister, Register, Set
@@ -27,6 +29,8 @@ SOMETHING = -2
 
 Precondition = tuple[Value, Literal["is", "not", "below"], Value]
 Write = tuple[Value, Literal["to", "by", "append"], Value]
+_WHOLE = ("is", "not", "to")
+"""The words that are followed by a whole value of a register."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,25 +65,18 @@ class Registers(Model[tuple[int, ...]]):
         self._codes: dict[Any, int] = {}
         self._values: list[Value] = []
         registers: dict[Any, int] = {}
-        self._compiled: list[tuple[list[tuple[int, str, Any]], list[tuple[int, str, Any]]]] = []
-        for transition in self.transitions:
-            preconditions: list[tuple[int, str, Any]] = [
+
+        def coded(parts: Iterable[Precondition | Write]) -> list[tuple[int, str, Any]]:
+            return [
                 (
-                    registers.setdefault(typed(register), len(registers)),
+                    registers.setdefault(typed(name), len(registers)),
                     word,
-                    value if word == "below" else self._code(value),
+                    self._code(value) if word in _WHOLE else value,
                 )
-                for register, word, value in transition.preconditions
+                for name, word, value in parts
             ]
-            writes: list[tuple[int, str, Any]] = [
-                (
-                    registers.setdefault(typed(register), len(registers)),
-                    word,
-                    self._code(value) if word == "to" else value,
-                )
-                for register, word, value in transition.writes
-            ]
-            self._compiled.append((preconditions, writes))
+
+        self._compiled = [(coded(each.preconditions), coded(each.writes)) for each in self.transitions]
         self._start = (self._code(initial) if known else ANY,) * len(registers)
 
     def init(self) -> tuple[int, ...]:
@@ -160,8 +157,17 @@ def proof_by_transitions(
 
 def as_transitions(model: Model[Any], operations: Sequence[Operation]) -> Transitions | None:
     """Return the operations of one key as transitions; None if the model or an operation has no translation."""
-    translate = TRANSLATIONS.get(type(model))
-    return None if translate is None else translate(model, operations)
+    if type(model) in (Register, CasRegister, KeyValue, Counter):
+        each, initial = map(_of_counter if type(model) is Counter else _of_register, operations), model.init()
+    elif type(model) is MultiRegister:
+        each, initial = map(_of_multi_register, operations), model.initial
+    elif type(model) is Set:
+        named = (value for op in operations for value in (elements_of(op) if op.f == "read" else (op.value,)))
+        each, initial = map(partial(_of_set, {typed(value): value for value in named}), operations), False
+    else:
+        return None
+    transitions = tuple(filter(None, each))
+    return Transitions(transitions, initial) if len(transitions) == len(operations) else None
 
 
 # --- the translations ---
@@ -170,16 +176,8 @@ _ONE: Value = None
 """The register of models that have only one."""
 
 
-def _register(model: Model[Any], operations: Sequence[Operation]) -> Transitions | None:
-    transitions: list[Transition] = []
-    for op in operations:
-        if isinstance(model, Counter) and op.f == "read" and op.result is None:
-            op = replace(op, result=0)
-        transition = _of_register(op)
-        if transition is None:
-            return None
-        transitions.append(transition)
-    return Transitions(tuple(transitions), model.init())
+def _of_counter(op: Operation) -> Transition | None:
+    return _of_register(replace(op, result=0) if op.f == "read" and op.result is None else op)
 
 
 def _of_register(op: Operation) -> Transition | None:
@@ -228,22 +226,11 @@ def _moved(op: Operation, sign: int) -> Transition | None:
     return Transition(writes=((_ONE, "by", amount),), changes=amount != 0)
 
 
-def _multi(model: Model[Any], operations: Sequence[Operation]) -> Transitions | None:
-    transitions: list[Transition] = []
-    for op in operations:
-        if op.f in ("read", "write"):
-            parts: Value = ((op.f, op.key, op.value if op.f == "write" else op.result),)
-        else:
-            parts = op.result if op.outcome == "ok" else op.value
-        transition = _of_transaction(parts, is_known=op.outcome == "ok")
-        if transition is None:
-            return None
-        transitions.append(transition)
-    assert isinstance(model, MultiRegister)
-    return Transitions(tuple(transitions), model.initial)
-
-
-def _of_transaction(parts: Value, *, is_known: bool) -> Transition | None:
+def _of_multi_register(op: Operation) -> Transition | None:
+    is_known = op.outcome == "ok"
+    parts = op.result if is_known else op.value
+    if op.f in ("read", "write"):
+        parts = ((op.f, op.key, op.value if op.f == "write" else op.result),)
     if not isinstance(parts, tuple):
         return None
     preconditions: dict[Any, Precondition] = {}
@@ -274,43 +261,24 @@ def _of_transaction(parts: Value, *, is_known: bool) -> Transition | None:
     return Transition((*preconditions.values(), *clashing), tuple(writes.values()), changes)
 
 
-def _set(_: Model[Any], operations: Sequence[Operation]) -> Transitions | None:
-    elements: dict[Any, Value] = {}
-    for op in operations:
-        for value in (
-            op.result if op.f == "read" and isinstance(op.result, tuple) else () if op.f == "read" else (op.value,)
-        ):
-            elements.setdefault(typed(value), value)
-    transitions: list[Transition] = []
-    for op in operations:
-        is_known = op.outcome == "ok"
-        if op.f in ("add", "remove"):
-            preconditions: tuple[Precondition, ...] = ()
-            if is_known and isinstance(op.result, bool):
-                preconditions = ((op.value, "is", op.result is (op.f == "remove")),)
-            transitions.append(Transition(preconditions, ((op.value, "to", op.f == "add"),)))
-        elif op.f == "contains":
-            transitions.append(reading((op.value, op.result)) if is_known else Transition(changes=False))
-        elif op.f == "read":
-            seen = {typed(value) for value in op.result} if isinstance(op.result, tuple) else set[Any]()
-            held = [(value, name in seen) for name, value in elements.items()]
-            transitions.append(reading(*held) if is_known else Transition(changes=False))
-        else:
-            return None
-    return Transitions(tuple(transitions), False)
+def _of_set(elements: Mapping[Hashable, Value], op: Operation) -> Transition | None:
+    is_known = op.outcome == "ok"
+    if op.f in ("add", "remove"):
+        preconditions: tuple[Precondition, ...] = ()
+        if is_known and isinstance(op.result, bool):
+            preconditions = ((op.value, "is", op.result is (op.f == "remove")),)
+        return Transition(preconditions, ((op.value, "to", op.f == "add"),))
+    if op.f not in ("contains", "read"):
+        return None
+    if not is_known:
+        return Transition(changes=False)
+    if op.f == "contains":
+        return reading((op.value, op.result))
+    seen = set(map(typed, elements_of(op)))
+    return reading(*((value, name in seen) for name, value in elements.items()))
 
 
 def reading(*seen: tuple[Value, Value]) -> Transition:
     """Return a read of (register, value) pairs; it also writes them, which stands for the registers' earlier writes."""
     preconditions: tuple[Precondition, ...] = tuple((register, "is", value) for register, value in seen)
     return Transition(preconditions, tuple((register, "to", value) for register, value in seen), changes=False)
-
-
-TRANSLATIONS: dict[type[Model[Any]], Callable[[Model[Any], Sequence[Operation]], Transitions | None]] = {
-    Register: _register,
-    CasRegister: _register,
-    KeyValue: _register,
-    Counter: _register,
-    MultiRegister: _multi,
-    Set: _set,
-}

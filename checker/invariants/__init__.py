@@ -1,8 +1,6 @@
 """Check Raft's invariants on the traces of the nodes, in one pass over all events in causal order.
 
-    checker = InvariantChecker()        RaftInvariants(traces).check(history, budget)
-    checker.feed(event) …               the same, as a Checker over recorded traces
-    checker.verdict()
+`check_traces` checks recorded traces; an `InvariantChecker` is fed events one by one.
 
 A partial trace is checked as far as it goes; missing events never count as violations. The verdict's figures show how
 often each invariant was checked (`judged`), what the others need (`not_judged`), and which were checked on some nodes
@@ -36,6 +34,7 @@ from capsize.trace.causality import EventKind, TraceContents, causal_order
 from capsize.trace.events import TraceEvent, follows
 from capsize.trace.replica import Replica, TracedCluster
 
+NAME = "raft-invariants"
 INVARIANTS: dict[str, type[Invariant]] = {
     invariant.id: invariant
     for invariant in (
@@ -179,7 +178,7 @@ class InvariantChecker:
             finding = Finding(True)
         else:
             finding = Finding("unknown", ("the traces hold no event that a Raft invariant can be checked on",))
-        return Verdict("raft-invariants", {Axis.SAFETY: finding}, anomalies, figures)
+        return Verdict(NAME, {Axis.SAFETY: finding}, anomalies, figures)
 
     def _partly_checked(self) -> dict[str, dict[str, str]]:
         """Return invariant -> node -> why it could not, or not always, be checked there."""
@@ -201,27 +200,16 @@ def _is_messages_alone(kinds: set[EventKind]) -> bool:
     return ("boot", None) in kinds and {event for event, _ in kinds} <= {"boot", "send", "recv"}
 
 
-class RaftInvariants:
-    """The checker for recorded traces: one iterable of events per node, in that node's order. Each is read twice.
+def check_traces(traces: Iterable[Iterable[TraceEvent]], *, only: Iterable[str] | None = None) -> Verdict:
+    """Check recorded traces: one iterable of events per node, in that node's order. Each is read twice.
 
-    `only` names the invariants to check (for a system that breaks one by design). The history is ignored.
+    `only` names the invariants to check (for a system that breaks one by design).
     """
-
-    name = "raft-invariants"
-
-    def __init__(self, traces: Iterable[Iterable[TraceEvent]], *, only: Iterable[str] | None = None) -> None:
-        self.traces = list(traces)
-        self.only = None if only is None else tuple(only)
-
-    def check(self, history: object = None, budget: object = None) -> Verdict:
-        """Return the verdict on the traces."""
-        contents = TraceContents.of(self.traces)
-        if contents.kinds and all(_is_messages_alone(kinds) for kinds in contents.kinds.values()):
-            return Verdict(self.name, {}, figures={"messages_alone": sorted(contents.kinds)})
-        checker = InvariantChecker(self.only, kinds=contents.kinds)
-        for event in causal_order(self.traces, contents):
-            checker.feed(event)
-        return checker.verdict()
-
-
-__all__ = ["INVARIANTS", "Invariant", "InvariantChecker", "RaftInvariants"]
+    traces = list(traces)
+    contents = TraceContents.of(traces)
+    if contents.kinds and all(_is_messages_alone(kinds) for kinds in contents.kinds.values()):
+        return Verdict(NAME, {}, figures={"messages_alone": sorted(contents.kinds)})
+    checker = InvariantChecker(only, kinds=contents.kinds)
+    for event in causal_order(traces, contents):
+        checker.feed(event)
+    return checker.verdict()

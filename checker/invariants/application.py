@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from typing import NamedTuple
 
 from capsize.checker.invariants.invariant import Invariant, by_node, fresh
-from capsize.checker.invariants.reason import Hash
+from capsize.checker.invariants.reason import Hash, conflict
 from capsize.history.verdict import Facts
 from capsize.text.joining import joined
 from capsize.trace.events import Entry, TraceEvent
@@ -37,30 +37,14 @@ class AppliedAgreement(Invariant):
                 earlier = self.applied[entry.index] = entry, self.cluster.remember(event)
             first, when = earlier
             self.checks += 1
-            if not same(first, entry):
-                self.report(
-                    (f"{event.node} applied ", entry, f"; {when.node} had applied ", first, " at the same index"),
-                    when,
-                    event,
-                    kind="applied-entries-differ",
-                    mutual=True,
-                    entries=[list(first[:3]), list(entry[:3])],
-                )
-                continue
             known = self.cluster.committed.get(entry.index)
-            if known is not None and not same(known.entry, entry):
-                self.report(
-                    (
-                        f"{event.node} applied ",
-                        entry,
-                        f"; {known.event.node} had committed ",
-                        known.entry,
-                        " at the same index",
-                    ),
-                    known.event,
-                    event,
-                    kind="applied-other-than-committed",
-                )
+            if not same(first, entry):
+                reason = conflict(f"{event.node} applied", entry, f"{when.node} had applied", first)
+                entries = [list(first[:3]), list(entry[:3])]
+                self.report(reason, when, event, kind="applied-entries-differ", mutual=True, entries=entries)
+            elif known is not None and not same(known.entry, entry):
+                reason = conflict(f"{event.node} applied", entry, f"{known.event.node} had committed", known.entry)
+                self.report(reason, known.event, event, kind="applied-other-than-committed")
 
 
 class ApplyOrder(Invariant):

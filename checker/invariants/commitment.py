@@ -7,6 +7,7 @@ breaks the rule in most runs, but rarely loses an entry.
 from __future__ import annotations
 
 from capsize.checker.invariants.invariant import Invariant, by_node
+from capsize.checker.invariants.reason import conflict
 from capsize.trace.events import TraceEvent
 from capsize.trace.replica import Replica, majority_of, same
 
@@ -142,13 +143,7 @@ class CommittedStays(Invariant):
             if not same(held, known.entry):
                 beyond_match = self._is_beyond_match(event, index)
                 self.report(
-                    (
-                        f"{event.node} committed ",
-                        held,
-                        f"; {known.event.node} had committed ",
-                        known.entry,
-                        " at the same index",
-                    ),
+                    conflict(f"{event.node} committed", held, f"{known.event.node} had committed", known.entry),
                     known.event,
                     event,
                     kind="commit-beyond-match" if beyond_match else "committed-entries-differ",

@@ -11,6 +11,8 @@ from capsize.trace.replica import Replica
 
 PROMISES = frozenset({"RV", "RVR", "AE", "AER", "IS", "ISR"})
 """Messages that bind their sender to its term. Others (pre-votes, forwarded requests) may carry a volatile term."""
+LogEnd = tuple[int, int | None, TraceEvent]
+"""An index, its term if that is known, and the event which shows that a node's log reached it."""
 
 
 class Monotonic(Invariant):
@@ -76,8 +78,8 @@ class Recovery(Invariant):
     sends = PROMISES
     term_sent: dict[str, TraceEvent] = by_node()
     votes: dict[str, TraceEvent] = by_node()
-    promised: dict[str, tuple[int, int | None, TraceEvent]] = by_node()
-    written: dict[str, tuple[int, int | None, TraceEvent]] = by_node()
+    promised: dict[str, LogEnd] = by_node()
+    written: dict[str, LogEnd] = by_node()
     """By node, the end of the log on its disk at the last `persist` event."""
 
     def on_persist(self, event: TraceEvent, replica: Replica) -> None:
@@ -99,13 +101,10 @@ class Recovery(Invariant):
                 self.promised[node] = (index, replica.term_at(index), event)
 
     def on_truncate(self, event: TraceEvent, replica: Replica) -> None:
-        promise = self.promised.get(event.node)
         to = event.x.get("to", (event.state.last or (0, 0))[0])
-        if promise is not None and to < promise[0]:
-            self.promised[event.node] = (to, replica.term_at(to), promise[2])
-        written = self.written.get(event.node)
-        if written is not None and to < written[0]:
-            self.written[event.node] = (to, replica.term_at(to), written[2])
+        for kept in (self.promised, self.written):
+            if (before := kept.get(event.node)) is not None and to < before[0]:
+                kept[event.node] = (to, replica.term_at(to), before[2])
 
     def on_snapshot_installed(self, event: TraceEvent, replica: Replica) -> None:
         """Limit the promises to the snapshot: the log may end earlier now, or with an older term, but not before it."""
@@ -157,32 +156,20 @@ class Recovery(Invariant):
         if self.cluster.kinds is not None:
             promise, written = (kept if kept and (kept[1] or 0) >= state.term else None for kept in (promise, written))
         end, end_term = state.last
-        if written is not None and (promise is None or promise[0] <= end):
-            index, term, when = written
+
+        def lacks(index: int, term: int | None, when: TraceEvent, had: str, kind: str) -> bool:
             self.checks += 1
-            if end < index and (term is None or end_term <= term):
-                self.report(
-                    f"{node} restarted with a log that ends at index {end} after its disk had held it up to index "
-                    f"{index}",
-                    when,
-                    event,
-                    kind="synced-entries-lost",
-                    at_index=index,
-                )
-        if promise is None:
+            if is_short := end < index and (term is None or end_term <= term):
+                reason = f"{node} restarted with a log that ends at index {end} after {had} up to index {index}"
+                self.report(reason, when, event, kind=kind, at_index=index)
+            return is_short
+
+        if written is not None and (promise is None or promise[0] <= end):
+            lacks(*written, "its disk had held it", "synced-entries-lost")
+        if promise is None or lacks(*promise, "it had acknowledged entries", "acked-entries-lost"):
             return
         index, term, when = promise
-        self.checks += 1
-        if end < index and (term is None or end_term <= term):
-            self.report(
-                f"{node} restarted with a log that ends at index {end} after it had acknowledged entries up to index "
-                f"{index}",
-                when,
-                event,
-                kind="acked-entries-lost",
-                at_index=index,
-            )
-        elif term is not None and end_term < term:
+        if term is not None and end_term < term:
             self.report(
                 f"{node} restarted with a log that ends with an entry of term {end_term} at index {end}, after it had "
                 f"acknowledged one of term {term} at index {index}; terms never decrease along a log",

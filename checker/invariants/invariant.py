@@ -104,17 +104,18 @@ class Invariant:
         after: str | None = None,
         at_index: int | None = None,
         mutual: bool = False,
+        rid: str | None = None,
         **details: Any,
     ) -> None:
         """Record a violation, with the events that prove it. The node of the last event is the offender.
 
         `kind` and `after` are as in `Facts`; `diagnosis/root_cause/violations.py` has a sentence for each. `at_index`
         defaults to the index of the first entry in `reason`. If the invariant compares nodes and either may be wrong,
-        the violation is `mutual`: the nodes of all events are offenders.
+        the violation is `mutual`: the nodes of all events are offenders. If `reason` names a read as
+        "read {rid}", the summary says "a read".
         """
         self.broken += 1
         proof = [event for event in events if event is not None]
-        node = proof[-1].node if proof else None
         offenders = sorted({event.node for event in (proof if mutual else proof[-1:])})
         counts = self.violations.setdefault((kind, after), {})
         if len(self.anomalies) < self.kept or not counts:
@@ -122,17 +123,18 @@ class Invariant:
             if at_index is None:
                 at_index = next((piece.index for piece in pieces if isinstance(piece, Entry)), None)
             stored = tuple(event.to_json() for event in proof)
-            term = JsonObject(stored[-1]).child("st").whole("term") if stored else None
+            term = JsonObject(stored[-1]).child("st").whole("term")
+            summary = summarize(pieces) if rid is None else summarize(pieces).replace(f"read {rid}", "a read", 1)
             facts = Facts(
                 kind=kind,
                 after=after,
                 nodes=tuple(offenders),
                 term=term or None,  # 0: the trace has no terms
                 index=at_index,
-                summary=f"{summarize(pieces)}.",
+                summary=f"{summary}.",
                 hashes=hashes_in(pieces),
             )
-            details = {"invariant": self.id, "node": node, "event": self.cluster.events, **details}
+            details = {"invariant": self.id, "node": proof[-1].node, "event": self.cluster.events, **details}
             because = (self.sentence(in_full(pieces)),)
             self.anomalies.append(Anomaly(self.name, because, events=stored, details=details, facts=facts))
         for offender in offenders:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from capsize.checker.invariants.invariant import Invariant, by_node
-from capsize.checker.invariants.reason import Read
 from capsize.trace.events import TraceEvent
 from capsize.trace.replica import Replica
 from capsize.trace.rounds import Rounds
@@ -143,13 +142,6 @@ class LeaseKept(Invariant):
                 if since is None
                 else f"the newest round that a majority answered began {age_ns // MS} ms earlier"
             )
-            self.report(
-                (
-                    f"{event.node} accepted ",
-                    Read(event.x.get("rid")),
-                    f" under a lease of {lease_ns // MS} ms although {why}",
-                ),
-                since,
-                event,
-                kind="read-after-lease",
-            )
+            rid = str(event.x.get("rid"))
+            reason = f"{event.node} accepted read {rid} under a lease of {lease_ns // MS} ms although {why}"
+            self.report(reason, since, event, kind="read-after-lease", rid=rid)

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Sequence
 
 from capsize.checker.invariants.invariant import Invariant, by_node
-from capsize.checker.invariants.reason import Read
 from capsize.trace.events import TraceEvent
-from capsize.trace.replica import Replica
+from capsize.trace.replica import Replica, majority_of
 
 
 class ReadIndex(Invariant):
@@ -77,16 +77,11 @@ class ReadIndex(Invariant):
         self.checks += 1
         number, sent = event.x.get("round"), self.rounds_sent.get(event.node)
         if number is not None and sent is not None and sent[0] == state.term and sent[1] >= number:
-            self.report(
-                (
-                    f"{event.node} relied on round {number} to confirm ",
-                    Read(rid),
-                    ", although that round had begun before the read arrived",
-                ),
-                sent[2],
-                event,
-                kind="read-with-old-acks",
+            reason = (
+                f"{event.node} relied on round {number} to confirm read {rid}, although that round had begun before "
+                "the read arrived"
             )
+            self.report(reason, sent[2], event, kind="read-with-old-acks", rid=rid)
 
     def on_send(self, event: TraceEvent, replica: Replica) -> None:
         message = event.msg
@@ -106,29 +101,19 @@ class ReadIndex(Invariant):
             leads = self.answered.get(event.node, (0, {}))[0] == event.state.term
             if asked is None and leads and self.can_check(replica, ("read_index", None)):
                 self.checks += 1
-                self.report(
-                    (
-                        f"{event.node} confirmed ",
-                        Read(rid),
-                        f" for {message['to']} without recording a read index first: no round of acknowledgements had "
-                        "begun after the read arrived",
-                    ),
-                    event,
-                    kind="read-without-round",
+                reason = (
+                    f"{event.node} confirmed read {rid} for {message['to']} without recording a read index first: no "
+                    "round of acknowledgements had begun after the read arrived"
                 )
+                self.report(reason, event, kind="read-without-round", rid=rid)
             if asked is not None:
                 self._confirmed(event, replica, asked, message.get("idx"))
                 if asked.state.term != event.state.term:
-                    self.report(
-                        (
-                            f"{event.node} confirmed ",
-                            Read(rid),
-                            f" in term {event.state.term} after it had accepted the read in term {asked.state.term}",
-                        ),
-                        asked,
-                        event,
-                        kind="read-across-terms",
+                    reason = (
+                        f"{event.node} confirmed read {rid} in term {event.state.term} after it had accepted the read "
+                        f"in term {asked.state.term}"
                     )
+                    self.report(reason, asked, event, kind="read-across-terms", rid=rid)
 
     def _acknowledged(self, event: TraceEvent, replica: Replica) -> None:
         """Check that a node has received the round that it acknowledges."""
@@ -152,33 +137,20 @@ class ReadIndex(Invariant):
         if word is not None:
             self.checks += 1
             if index < word.msg["idx"]:
-                self.report(
-                    (
-                        f"{event.node} served ",
-                        Read(rid),
-                        f" at index {index}; {word.msg['from']} had confirmed it for index {word.msg['idx']}",
-                    ),
-                    word,
-                    event,
-                    kind="read-below-confirmed-index",
-                    at_index=index,
+                reason = (
+                    f"{event.node} served read {rid} at index {index}; {word.msg['from']} had confirmed it for index "
+                    f"{word.msg['idx']}"
                 )
+                self.report(reason, word, event, kind="read-below-confirmed-index", at_index=index, rid=rid)
         asked = self._take(event.node, None, rid)
         if event.state.applied is not None:
             self.checks += 1
             if event.state.applied < index:
-                self.report(
-                    (
-                        f"{event.node} served ",
-                        Read(rid),
-                        f" when it had applied entries only up to index {event.state.applied}; the read index was "
-                        f"{index}",
-                    ),
-                    asked,
-                    event,
-                    kind="read-before-apply",
-                    at_index=index,
+                reason = (
+                    f"{event.node} served read {rid} when it had applied entries only up to index "
+                    f"{event.state.applied}; the read index was {index}"
                 )
+                self.report(reason, asked, event, kind="read-before-apply", at_index=index, rid=rid)
         if asked is not None:
             self._confirmed(event, replica, asked, index)
 
@@ -198,49 +170,33 @@ class ReadIndex(Invariant):
         self.checks += 1
         if index is not None:
             if asked.state.commit is not None and index < asked.state.commit:
-                self.report(
-                    (
-                        f"{event.node} set the index of ",
-                        Read(rid),
-                        f" to {index} although its commit index was already {asked.state.commit} when the read arrived",
-                    ),
-                    asked,
-                    event,
-                    kind="read-below-commit",
-                    at_index=index,
+                reason = (
+                    f"{event.node} set the index of read {rid} to {index} although its commit index was already "
+                    f"{asked.state.commit} when the read arrived"
                 )
+                self.report(reason, asked, event, kind="read-below-commit", at_index=index, rid=rid)
             held = replica.term_at(index)
             if held is not None and held < term:
-                self.report(
-                    (
-                        f"{event.node}, leader of term {term}, set the index of ",
-                        Read(rid),
-                        f" to {index}{f', an entry of term {held},' if index else ''} before it had committed an entry "
-                        "of its own term; its commit index could be out of date",
-                    ),
-                    asked,
-                    event,
-                    kind="read-before-own-term",
-                    at_index=index,
+                reason = (
+                    f"{event.node}, leader of term {term}, set the index of read {rid} to "
+                    f"{index}{f', an entry of term {held},' if index else ''} before it had committed an entry of its "
+                    "own term; its commit index could be out of date"
                 )
+                self.report(reason, asked, event, kind="read-before-own-term", at_index=index, rid=rid)
         cfg, number = asked.state.cfg, asked.x.get("round")
         answered_term, rounds = self.answered.get(event.node, (0, {}))
         if cfg is None or number is None or answered_term != term or not self.can_check(replica, ("recv", "AER")):
             return
-        confirming = [node for node in cfg if node == event.node or rounds.get(node, -1) >= number]
+
+        def confirming(voters: Sequence[str]) -> int:
+            return sum(node == event.node or rounds.get(node, -1) >= number for node in voters)
+
         # The members may have changed in between. Majorities of consecutive configurations overlap, so a majority of
         # either one is enough.
-        now = event.state.cfg or cfg
-        confirming_now = [node for node in now if node == event.node or rounds.get(node, -1) >= number]
-        if len(confirming) < len(cfg) // 2 + 1 and len(confirming_now) < len(now) // 2 + 1:
+        if all(confirming(voters) < majority_of(len(voters)) for voters in (cfg, event.state.cfg or cfg)):
             verb = "served" if event.ev == "read_served" else "confirmed"
-            self.report(
-                (
-                    f"{event.node} {verb} ",
-                    Read(rid),
-                    f" after only {len(confirming)} of {len(cfg)} servers had confirmed it as leader in round {number}",
-                ),
-                asked,
-                event,
-                kind="read-without-majority",
+            reason = (
+                f"{event.node} {verb} read {rid} after only {confirming(cfg)} of {len(cfg)} servers had confirmed it "
+                f"as leader in round {number}"
             )
+            self.report(reason, asked, event, kind="read-without-majority", rid=rid)

@@ -14,27 +14,18 @@ class Hash(NamedTuple):
     digest: str
 
 
-class Read(NamedTuple):
-    """A read request."""
-
-    id: object
-
-
-Piece = str | Entry | Hash | Read
+Piece = str | Entry | Hash
 Pieces = tuple[Piece, ...]
 
 
+def conflict(did: str, entry: Entry, other_did: str, other: Entry) -> Pieces:
+    """Return the reason that two nodes have different entries at one index."""
+    return f"{did} ", entry, f"; {other_did} ", other, " at the same index"
+
+
 def in_full(reason: Pieces) -> str:
-    """Return the reason with all hashes and ids."""
-    texts: list[str] = []
-    for piece in reason:
-        if isinstance(piece, Hash):
-            texts.append(piece.digest)
-        elif isinstance(piece, Read):
-            texts.append(f"read {piece.id}")
-        else:
-            texts.append(str(piece))
-    return "".join(texts)
+    """Return the reason with all hashes."""
+    return "".join(piece.digest if isinstance(piece, Hash) else str(piece) for piece in reason)
 
 
 def hashes_in(reason: Pieces) -> tuple[str, ...]:
@@ -43,7 +34,7 @@ def hashes_in(reason: Pieces) -> tuple[str, ...]:
 
 
 def summarize(reason: Pieces) -> str:
-    """Return the reason without ids, and with letters for hashes.
+    """Return the reason with letters for hashes.
 
     >>> summarize(("n1 applied ", Entry(5, 2, "0xa1"), "; n2 had applied ", Entry(5, 2, "0xb2")))
     'n1 applied entry 5 of term 2 (content A); n2 had applied entry 5 of term 2 (content B)'
@@ -57,8 +48,6 @@ def summarize(reason: Pieces) -> str:
                 texts.append(f" (content {letters[piece.digest]})")
         elif isinstance(piece, Hash):
             texts.append(letters.get(piece.digest, piece.digest))
-        elif isinstance(piece, Read):
-            texts.append("a read")
         else:
             texts.append(piece)
     return "".join(texts)

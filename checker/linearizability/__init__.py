@@ -22,11 +22,11 @@ from capsize.checker.budget import Budget
 from capsize.checker.checker import rollbacks_in
 from capsize.checker.linearizability.engines import check_keys
 from capsize.checker.linearizability.one_by_one import BEST_FIRST, KeyOutcome
-from capsize.checker.linearizability.outcome import Exhausted, Illegal, Legal, Suspect
+from capsize.checker.linearizability.outcome import Exhausted, Illegal, Legal, Suspect, validity_of
 from capsize.checker.models.model import Model, plain
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
-from capsize.history.verdict import Anomaly, Axis, Finding, Validity, Verdict, most_severe
+from capsize.history.verdict import Anomaly, Axis, Finding, Verdict, most_severe
 from capsize.text.formatting import seconds
 
 if TYPE_CHECKING:
@@ -105,18 +105,18 @@ def _across_rollbacks(history: History, model: Model[Any], rollbacks: list[Rollb
 
 
 def _verdict(history: History, model: Model[Any], outcomes: list[KeyOutcome]) -> Verdict:
-    validity: Validity = most_severe(_validity(item) for item in outcomes) if outcomes else True
+    validity = most_severe(validity_of(item.outcome) for item in outcomes) if outcomes else True
     anomalies: list[Anomaly] = []
     because: list[str] = []
     unknown: list[dict[str, Any]] = []
     for item in outcomes:
         outcome = item.outcome
         if isinstance(outcome, Illegal) and outcome.anomaly is not None:
-            because.append(f"{_of(item.key)}{outcome.anomaly.because[0]}")
+            because.append(f"{key_prefix(item.key)}{outcome.anomaly.because[0]}")
             anomalies.append(replace(outcome.anomaly, key=item.key))
         elif isinstance(outcome, Illegal):
             sentence = SENTENCES.get(outcome.kind, outcome.kind)
-            because.append(f"{_of(item.key)}{sentence}")
+            because.append(f"{key_prefix(item.key)}{sentence}")
             operations = tuple(history[_index(history, row)] for row in sorted(outcome.rows))
             anomalies.append(
                 Anomaly(
@@ -135,23 +135,14 @@ def _verdict(history: History, model: Model[Any], outcomes: list[KeyOutcome]) ->
         elif isinstance(outcome, Exhausted):
             first, last = outcome.window
             if outcome.suspect is not None:
-                because.append(f"{_of(item.key)}{_suspicion(outcome.suspect, history, model)}")
+                because.append(f"{key_prefix(item.key)}{_suspicion(outcome.suspect, history, model)}")
             because.append(
-                f"{_of(item.key)}the budget of {outcome.what} ran out between positions {first} and {last}, with "
-                f"{outcome.open} operations open and {outcome.pending} that never returned; try {outcome.hint}"
+                f"{key_prefix(item.key)}the budget of {outcome.what} ran out between positions {first} and {last}, "
+                f"with {outcome.open} operations open and {outcome.pending} that never returned; try {outcome.hint}"
             )
-            unknown.append(
-                {
-                    "key": item.key,
-                    "engine": item.engine,
-                    "what": outcome.what,
-                    "window": list(outcome.window),
-                    "open": outcome.open,
-                    "pending": outcome.pending,
-                    "hint": outcome.hint,
-                    **({} if outcome.suspect is None else {"suspect": asdict(outcome.suspect)}),
-                }
-            )
+            facts = {name: getattr(outcome, name) for name in ("what", "open", "pending", "hint")}
+            suspect = {} if outcome.suspect is None else {"suspect": asdict(outcome.suspect)}
+            unknown.append({"key": item.key, "engine": item.engine, "window": [first, last], **facts, **suspect})
     stats: dict[str, Any] = {
         "operations": len(history),
         "keys": len(outcomes),
@@ -228,11 +219,6 @@ SENTENCES = {
 """Each kind of contradiction as a sentence for the report."""
 
 
-def _validity(item: KeyOutcome) -> Validity:
-    if isinstance(item.outcome, Legal):
-        return True
-    return False if isinstance(item.outcome, Illegal) else "unknown"
-
-
-def _of(key: Value) -> str:
+def key_prefix(key: Value) -> str:
+    """Return how the reasons about a key begin."""
     return "" if key is None else f"key {plain(key)}: "

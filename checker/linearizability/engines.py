@@ -16,11 +16,7 @@ from capsize.checker.linearizability.encoding import KINDS, by_key, encode, slot
 from capsize.checker.linearizability.frontier import COMPILE_FROM, check_frontier
 from capsize.checker.linearizability.general import decide_general
 from capsize.checker.linearizability.jit.compiled import compilation_allowed, in_threads
-from capsize.checker.linearizability.kernels.depth_first import FIND_ORDERS, GROUP_EVENTS
-from capsize.checker.linearizability.kernels.encoding import ENCODE_ROWS, NUMBER_SLOTS, ORDER_BY_KEY
-from capsize.checker.linearizability.kernels.frontier import ADVANCE
-from capsize.checker.linearizability.kernels.strings import GROW_STATES, SPLIT_READINGS, WRITTEN_ONCE
-from capsize.checker.linearizability.kernels.unique import CHECK_UNIQUE, ILLEGAL, UNPLACED, VALID
+from capsize.checker.linearizability.kernels.unique import ILLEGAL, UNPLACED, VALID
 from capsize.checker.linearizability.key_columns import REPLACE, WRITE, Ints, KeyColumns, Mask
 from capsize.checker.linearizability.one_by_one import GENERAL, HARD_KEYS, REGISTERS, KeyOutcome, check_apart
 from capsize.checker.linearizability.outcome import Illegal, Legal, Outcome
@@ -29,12 +25,6 @@ from capsize.checker.models import Model
 from capsize.history.assembly.ordering import own_order
 from capsize.history.columns import History
 from capsize.machine import usable_cores
-
-KERNELS = (
-    *(ENCODE_ROWS, ORDER_BY_KEY, NUMBER_SLOTS, WRITTEN_ONCE, SPLIT_READINGS, GROW_STATES),
-    *(CHECK_UNIQUE, GROUP_EVENTS, FIND_ORDERS, ADVANCE),
-)
-"""All compiled loops, so that a caller can load them before the first history."""
 
 STEPS_AFTER_ILLEGAL = 400_000
 """The step limit for each remaining key once another key is known to be illegal."""

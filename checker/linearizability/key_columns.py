@@ -6,7 +6,7 @@ Operations that constrain nothing are left out: those that failed, and reads tha
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 import numpy as np
@@ -71,15 +71,5 @@ class KeyColumns:
 
     def take(self, rows: Ints | Slots) -> KeyColumns:
         """Return the given rows, with unchanged slots and keys."""
-        return KeyColumns(
-            self.key[rows],
-            self.kind[rows],
-            self.a[rows],
-            self.b[rows],
-            self.call[rows],
-            self.ret[rows],
-            self.row[rows],
-            self.initial,
-            self.slots,
-            self.keys,
-        )
+        per_row = ("key", "kind", "a", "b", "call", "ret", "row")
+        return replace(self, **{name: getattr(self, name)[rows] for name in per_row})

@@ -17,7 +17,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
-from capsize.history.verdict import Anomaly
+from capsize.history.verdict import Anomaly, Validity
 
 LAST_SHOWN = 8
 """This many configurations explain a "no-configuration"."""
@@ -45,16 +45,6 @@ class TimeFigures(NamedTuple):
     is_watched: bool
     lateness: str | None = None
     """A timer that was late, unless an election that the history cannot show has started it again; in words."""
-
-    @property
-    def started(self) -> int:
-        """The number of timers."""
-        return len(self.timers)
-
-    @property
-    def seen(self) -> int:
-        """The number of timers that were seen to run."""
-        return sum(timer.is_seen for timer in self.timers)
 
 
 @dataclass(frozen=True, slots=True)
@@ -117,3 +107,8 @@ class Exhausted:
 
 
 Outcome = Legal | Illegal | Exhausted
+
+
+def validity_of(outcome: Outcome) -> Validity:
+    """Return an outcome as True, False or "unknown"."""
+    return "unknown" if isinstance(outcome, Exhausted) else isinstance(outcome, Legal)

@@ -6,7 +6,7 @@ Only what a run has tried counts.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from capsize.checker.cluster.replica_digests import STILL_S
 from capsize.checker.liveness.assumptions import Assumption
@@ -19,21 +19,6 @@ from capsize.checker.liveness.vitals import Vitals
 from capsize.history.json_object import JsonObject
 
 CATCH_UP = "catch-up"
-
-
-@dataclass(frozen=True, slots=True)
-class Unserved:
-    """A duty whose `probes` failed from `since_ns` on."""
-
-    duty: Duty
-    since_ns: int
-    probes: Sequence[Probe]
-    other_ns: int | None = None
-    """When another write last succeeded; None if the run did not try one meanwhile."""
-    is_certain: bool = True
-    """Whether the request has no reason of its own to fail."""
-    assumes: str | None = None
-    """The `Assumption` behind that, if the run has only inferred it."""
 
 
 class LastChecks:
@@ -54,8 +39,8 @@ class LastChecks:
         if self._last_writes and self._served_ns is None and not self.had_no_change:
             yield self._check_cluster(self._healed_ns, self._last_writes)
             return
-        for unserved in self._unserved():
-            yield from self._check(unserved)
+        for line in self._timeline.lines(UNSERVED):
+            yield from self._check(JsonObject.of(line.value))
         yield from self._left_behind()
 
     @property
@@ -75,29 +60,24 @@ class LastChecks:
             return False
         return "done" in timeline.phases and "interrupted" not in timeline.phases
 
-    # -- what the run recorded ---------------------------------------------------------------------------------------
-    def _unserved(self) -> Iterator[Unserved]:
-        for line in self._timeline.lines(UNSERVED):
-            value = JsonObject.of(line.value)
-            duty, since_ns = Duty.of(value), value.whole("since_ns") or 0
-            own = [probe for probe in (*self._last_writes, *self._service.key_probes) if probe.duty == duty]
-            probes = [probe for probe in (self._last_writes if duty == Duty() else own) if probe.return_ns >= since_ns]
-            is_certain, assumes = value.get("is_certain") is True, value.text("assumes") or None
-            yield Unserved(duty, since_ns, probes, value.whole("other_ns"), is_certain, assumes)
+    def _check(self, unserved: JsonObject) -> Iterator[CheckedStall]:
+        """Yield the stall of a duty whose probes failed from `since_ns` on, unless all tried nodes are excused.
 
-    # -- the rule ----------------------------------------------------------------------------------------------------
-    def _check(self, unserved: Unserved) -> Iterator[CheckedStall]:
-        """Yield the stall of a duty, unless all nodes that were tried are excused."""
+        The line's `other_ns` is when another write last succeeded, if the run tried one. `is_certain` says that the
+        request has no reason of its own to fail; `assumes` is the `Assumption` behind that, if the run inferred it.
+        """
         service, limits = self._service, self._limits
-        duty, since_ns, probes = unserved.duty, unserved.since_ns, unserved.probes
+        duty, since_ns, other_ns = Duty.of(unserved), unserved.whole("since_ns") or 0, unserved.whole("other_ns")
+        own = [probe for probe in (*self._last_writes, *service.key_probes) if probe.duty == duty]
+        probes = [probe for probe in (self._last_writes if duty == Duty() else own) if probe.return_ns >= since_ns]
         if not probes:
             return
         if duty == Duty():  # after the check of the state had restarted the nodes
             yield self._check_cluster(since_ns, probes)
             return
         limit_s, end_ns = limits.after_heal_s(of_cluster=False), probes[-1].return_ns
-        if unserved.other_ns is not None and unserved.other_ns < since_ns + ns(limit_s / 2):
-            yield self._check_cluster(max(since_ns, unserved.other_ns), probes)  # it stopped as a whole
+        if other_ns is not None and other_ns < since_ns + ns(limit_s / 2):
+            yield self._check_cluster(max(since_ns, other_ns), probes)  # it stopped as a whole
             return
         down = Vitals(self._timeline, since_ns, end_ns).down  # another checker reports crashes
         nodes = tuple(sorted({probe.node for probe in probes} - self._excused - down))
@@ -110,8 +90,8 @@ class LastChecks:
         stall = replace(stall, nodes=nodes, errors=frequent_errors((), (probe.error for probe in probes)))
         if Vitals(self._timeline, end_ns - ns(limits.node_s), end_ns).catching_up_ns(duty.own_nodes):
             yield CheckedStall(service.with_facts(stall), "allowed")
-        elif unserved.is_certain:
-            assumed = unserved.assumes, None if duty.node is None else Assumption.FOLLOWERS_SERVE.value
+        elif unserved.get("is_certain") is True:
+            assumed = unserved.text("assumes"), None if duty.node is None else Assumption.FOLLOWERS_SERVE.value
             stall = replace(stall, assumes=tuple(filter(None, assumed)))
             yield service.decide(stall, deadline_ns, tried_until_ns(probes, nodes), probes)
         else:

@@ -10,10 +10,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import combinations, pairwise
 
-from capsize.checker.liveness.limits import CLAIMS as CLAIMS
-from capsize.checker.liveness.limits import PARTIAL_PARTITION as PARTIAL_PARTITION
-from capsize.checker.liveness.limits import SLOWER_RESTART, Limits, merge_spans, ns
-from capsize.checker.liveness.limits import STALLED_DISK as STALLED_DISK
+from capsize.checker.liveness.limits import PARTIAL_PARTITION, SLOWER_RESTART, STALLED_DISK, Limits, merge_spans, ns
 from capsize.checker.liveness.vitals import Vitals
 from capsize.history.cluster.node_status import LETTERS
 from capsize.history.cluster.roster import Roster
@@ -34,14 +31,11 @@ Span = tuple[int, int]
 
 @dataclass(frozen=True, slots=True)
 class Effect:
-    """What one fault did from `start_ns` to `end_ns`."""
+    """A fault that kept its targets in one state, or these links `cut`, from `start_ns` to `end_ns`."""
 
     fault: RecordedFault
     start_ns: int
     end_ns: int
-    down: frozenset[str] = frozenset()
-    paused: frozenset[str] = frozenset()
-    stalled: frozenset[str] = frozenset()
     cut: frozenset[Link] = frozenset()
 
 
@@ -150,8 +144,7 @@ class Majorities:
             return None
         effects = tuple(effect for effect in self._effects if effect.start_ns <= start_ns and end_ns <= effect.end_ns)
         crashed = {node for time_ns, node in self._crashes if time_ns <= start_ns}
-        silent = crashed.union(*(effect.down | effect.paused for effect in effects))
-        stalled = set[str]().union(*(effect.stalled for effect in effects))
+        silent, stalled = crashed | _nodes_in(effects, "down", "paused"), _nodes_in(effects, "stalled")
         cut = set[Link]().union(*(effect.cut for effect in effects))
         absent = silent | stalled | self.roster.excused(start_ns).keys()
         groups = _connected_groups([node for node in self._nodes if node not in absent], cut)
@@ -172,6 +165,10 @@ class Majorities:
             if other in stalled:
                 conditions.add(STALLED_DISK)
         return Period(start_ns, end_ns, majority, effects, frozenset(conditions), tuple(side))
+
+
+def _nodes_in(effects: Sequence[Effect], *states: str) -> set[str]:
+    return {node for effect in effects if effect.fault.facts.state in states for node in effect.fault.targets}
 
 
 def has_stood(timeline: Timeline, node: str) -> bool:
@@ -195,16 +192,12 @@ def _waits_for_passive_voters(timeline: Timeline) -> Iterator[Span]:
 
 def steady_effect(fault: RecordedFault) -> Effect | None:
     """Return what the fault did between its probe and its heal; None if that is not known, or changed meanwhile."""
-    state, start_ns, targets = fault.facts.state, fault.time_ns("probe"), frozenset(fault.targets)
+    state, start_ns = fault.facts.state, fault.time_ns("probe")
     if not fault.landed or fault.errors or start_ns is None:
         return None
     end_ns = fault.time_ns("heal") or NEVER
-    if state == "down":
-        return Effect(fault, start_ns, end_ns, down=targets)
-    if state == "paused":
-        return Effect(fault, start_ns, end_ns, paused=targets)
-    if state == "stalled":
-        return Effect(fault, start_ns, end_ns, stalled=targets)
+    if state in ("down", "paused", "stalled"):
+        return Effect(fault, start_ns, end_ns)
     dropped = fault.detail("probe").get("dropped")
     if state == "cut" and isinstance(dropped, Mapping):
         cut = frozenset((sender, str(receiver)) for receiver, senders in dropped.items() for sender in names(senders))

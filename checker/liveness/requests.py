@@ -50,15 +50,12 @@ class Probe:
     def of(cls, line: Line) -> Probe:
         """Return the probe in a line."""
         value = JsonObject.of(line.value)
-        outcome, error = value.text("outcome"), value.text("error")
-        owed = value.get("served_as_follower") is True and value.get("not_leader") is not True
-        call_ns, ok = value.whole("call_ns") or line.time_ns, outcome == "ok"
-        final, broke = value.get("final") is True, value.get("broke") is True
-        node, slow_s = value.text("node"), value.number("slow_s")
-        duty = Duty.of(value.child("duty")) if "duty" in value else Duty(node=node)
-        doubt = value.text("doubt") or None
-        owed, assumes = owed and not ok, value.text("assumes") or None
-        return cls(node, call_ns, line.time_ns, ok, error, final, owed, broke, duty, slow_s, doubt, assumes)
+        ok, call_ns = value.text("outcome") == "ok", value.whole("call_ns") or line.time_ns
+        owed = not ok and value.get("served_as_follower") is True and value.get("not_leader") is not True
+        duty = Duty.of(value.child("duty")) if "duty" in value else Duty(node=value.text("node"))
+        return value.read(
+            cls, call_ns=call_ns, return_ns=line.time_ns, ok=ok, owed=owed, duty=duty, slow_s=value.number("slow_s")
+        )
 
 
 def tried_until_ns(probes: Sequence[Probe], nodes: Collection[str]) -> int | None:

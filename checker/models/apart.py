@@ -7,12 +7,12 @@ model: the original one with its states boxed.
 from __future__ import annotations
 
 import sys
-from collections.abc import Hashable, Iterable
+from collections.abc import Hashable
 from typing import Any
 
 from capsize.checker.models.model import Inconsistent, Model, typed
 from capsize.history.columns import History
-from capsize.history.operation import Operation, Value
+from capsize.history.operation import Operation
 
 
 class Box:
@@ -54,14 +54,6 @@ class Apart(Model[Box]):
     def observes(self, op: Operation) -> bool:
         """Delegate to the wrapped model."""
         return self.model.observes(op)
-
-    def partition(self, history: History) -> Iterable[tuple[Value, History]]:
-        """Split as the wrapped model does."""
-        return self.model.partition(history)
-
-    def describe(self, op: Operation) -> str:
-        """Delegate to the wrapped model."""
-        return self.model.describe(op)
 
     def describe_state(self, state: Box) -> str:
         """Delegate to the wrapped model."""

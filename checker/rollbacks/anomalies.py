@@ -9,7 +9,7 @@ from capsize.checker.models.model import plain
 from capsize.history.cluster.rollbacks import Rollback
 from capsize.history.operation import Operation, Value
 from capsize.history.verdict import Anomaly, Facts
-from capsize.text.formatting import seconds
+from capsize.text.formatting import middle_out, seconds
 
 LOST_WRITE = "recovery-lost-write"
 LATE_WRITE = "recovery-kept-late-write"
@@ -107,5 +107,4 @@ def _shown_by(op: Operation | None) -> tuple[str, ...]:
 
 
 def _short(value: Value) -> str:
-    text = plain(value)
-    return text if len(text) <= MAX_TEXT else f"{text[: MAX_TEXT // 2]}…{text[-MAX_TEXT // 2 :]}"
+    return middle_out(plain(value), MAX_TEXT)

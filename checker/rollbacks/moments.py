@@ -15,9 +15,9 @@ from dataclasses import dataclass, replace
 from itertools import count
 from typing import Any, NamedTuple
 
-from capsize.checker.budget import STEPS_DEFAULT, STEPS_DEFAULT_IN_PYTHON, Budget
+from capsize.checker.budget import Budget
 from capsize.checker.linearizability.general import decide_general
-from capsize.checker.linearizability.outcome import Exhausted, Illegal, Legal, Outcome
+from capsize.checker.linearizability.outcome import Exhausted, Illegal, Outcome, validity_of
 from capsize.checker.models.model import Model, typed
 from capsize.checker.rollbacks.eras import floats, in_new_cluster, may_be_in_log, parent_era, unanswered
 from capsize.checker.rollbacks.model import ATTEMPT, BACKUP, CALLED, LOGGED, REPLAY, RESTORE, WithBackups, WithLogs
@@ -73,8 +73,7 @@ class SharedBudget:
     @classmethod
     def of(cls, budget: Budget, operations: int) -> SharedBudget:
         """Return the budget of a history, from that of a key."""
-        steps = STEPS_DEFAULT_IN_PYTHON if budget.steps == STEPS_DEFAULT else budget.steps_or_all
-        return cls(budget, SHARED_BUDGETS * steps + STEPS_PER_OPERATION * operations)
+        return cls(budget, SHARED_BUDGETS * budget.steps_in_python + STEPS_PER_OPERATION * operations)
 
 
 class KeyAcrossRollbacks:
@@ -110,8 +109,7 @@ class KeyAcrossRollbacks:
 
     def allows(self, windows: Windows) -> Validity:
         """Return `outcome` as True, False or "unknown"."""
-        outcome = self.outcome(windows)
-        return "unknown" if isinstance(outcome, Exhausted) else isinstance(outcome, Legal)
+        return validity_of(self.outcome(windows))
 
     def refuted_by(self, windows: Windows) -> Operation | None:
         """Return the first answer that is impossible with these windows."""

@@ -32,7 +32,7 @@ from capsize.checker.rollbacks.eras import (
 )
 from capsize.checker.transactions.table import READS
 from capsize.history.cluster.rollbacks import Rollback, era_at
-from capsize.history.columns import OK, History
+from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict, most_severe
 
@@ -69,7 +69,7 @@ def check_across_rollbacks(
     courses = _courses(operations, rollbacks)
     verdicts: list[Verdict] = []
     for course in islice(courses, MAX_TRIES):
-        verdicts.append(_check_course(_Eras(history, operations, rollbacks, check, course), check))
+        verdicts.append(_check_course(_Eras(history, operations, rollbacks, check, course)))
         if verdicts[-1].valid is not False:
             return verdicts[-1]
     if next(courses, None) is None:
@@ -107,21 +107,23 @@ def _subsets(items: Sequence[Identity]) -> Iterator[tuple[Identity, ...]]:
     return chain.from_iterable(combinations(items, size) for size in range(len(items) + 1))
 
 
-def _check_course(eras: _Eras, check: Callable[[History], Verdict]) -> Verdict:
-    history, rollbacks = eras.history, eras.rollbacks
+def _check_course(eras: _Eras) -> Verdict:
     verdicts: list[Verdict] = []
-    for era in range(len(rollbacks) + 1):
+    for era in range(len(eras.rollbacks) + 1):
         if era and (anomaly := eras.check_start(era)):
-            verdicts.append(safety_verdict(verdicts[0].checker, [anomaly], verdicts[-1].figures))
-        else:
-            verdicts.append(eras.check(era))
+            return safety_verdict(verdicts[0].checker, [anomaly], verdicts[-1].figures)
+        verdicts.append(eras.check(era))
         if verdicts[-1].valid is False:  # later eras would repeat it
             return verdicts[-1]
+    if not _has_reads(eras.history):
+        return eras.check_plain(history_of(map(unanswered, eras.history), eras.history))
     reasons = (*(reason for verdict in verdicts for reason in verdict.axes[Axis.SAFETY].because), *eras.unknown_reasons)
     valid = "unknown" if eras.unknown_reasons else most_severe(verdict.valid for verdict in verdicts)
-    if not eras.has_reads(history):
-        return check(history_of(map(unanswered, history), history))
     return replace(verdicts[-1], axes={Axis.SAFETY: Finding(valid, tuple(dict.fromkeys(reasons)))})
+
+
+def _has_reads(history: History) -> bool:
+    return any(True for op in history for _ in _reads(op))
 
 
 def _parts(op: Operation) -> list[Any]:
@@ -148,7 +150,7 @@ class _Eras:
         check: Callable[[History], Verdict],
         course: Course,
     ) -> None:
-        self.history, self.rollbacks, self._check, self.course = history, rollbacks, check, course
+        self.history, self.rollbacks, self.check_plain, self.course = history, rollbacks, check, course
         self.operations = [self._in_its_era(op) for op in operations]
         self.writer = {write: op for op in self.operations for write in _writes(op)}
         self.lists = {typed(key) for op in self.operations for f, key, _ in _parts(op) if f == "append"}
@@ -173,11 +175,6 @@ class _Eras:
         return_ns = min(op.return_ns, self.rollbacks[era].resumed_ns) if era < len(self.rollbacks) else op.return_ns
         return replace(op, call_ns=call_ns, return_ns=return_ns)
 
-    @staticmethod
-    def has_reads(history: History) -> bool:
-        """Return whether any read was answered."""
-        return any(True for op in history.take(history.columns.outcome == OK) for _ in _reads(op))
-
     def check(self, era: int, *more: Operation) -> Verdict:
         """Check the history that leads to the end of an era, with `more` transactions."""
         floating = [
@@ -186,8 +183,8 @@ class _Eras:
             if era_at(self.rollbacks, op.call_ns) <= era < self.course.answered_in.get(op.identity, era + 1)
         ]
         history = history_of([*self.lineage[era], *floating, *more], self.history)
-        verdict = self._check(history)
-        if verdict.valid == "unknown" and not self.has_reads(history):  # another era may have some
+        verdict = self.check_plain(history)
+        if verdict.valid == "unknown" and not _has_reads(history):  # another era may have some
             return replace(verdict, axes={Axis.SAFETY: Finding(True)})
         return verdict
 
@@ -285,11 +282,10 @@ class _Eras:
                 elements = self._elements(key, value)
                 writers = [self.writer.get((typed(key), typed(element))) for element in elements]
                 count = max((at for at, op in enumerate(writers, 1) if op and op.identity in old), default=0)
-                if typed(key) not in self.lists:
-                    if count == len(elements):
-                        restored[typed(key)] = Restored(key, value, reader)
-                else:
+                if typed(key) in self.lists:
                     restored[typed(key)] = Restored(key, elements[:count], reader)
+                elif count == len(elements):
+                    restored[typed(key)] = Restored(key, value, reader)
         return restored
 
     def _check_restored(self, restored: dict[Hashable, Restored], parent: int, rollback: Rollback) -> Anomaly | None:

@@ -11,6 +11,7 @@ from collections.abc import Collection, Hashable, Iterable, Sequence
 from dataclasses import replace
 from typing import Any
 
+from capsize.checker.explain.effects import READS
 from capsize.checker.models import CasRegister, KeyValue, Queue, Register, Set
 from capsize.checker.models.model import Inconsistent, Model, typed
 from capsize.checker.rollbacks.eras import floats, may_be_in_log
@@ -20,7 +21,6 @@ from capsize.history.previous import previous_in
 
 UNREAD = "capsize:unread"
 """Stands for every value that no answer shows."""
-READS = frozenset({"read", "get"})
 WRITES = frozenset({"write", "put"})
 
 

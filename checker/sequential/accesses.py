@@ -7,12 +7,12 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from capsize.checker.explain.effects import READS
 from capsize.history.columns import History
 from capsize.history.operation import FAIL, OK, Value
 from capsize.history.previous import previous_of
 from capsize.history.value_table import NONE
 
-READS = frozenset({"read", "get"})
 OPERATIONS = READS | {"write", "put", "cas", "delete"}
 NO = -1
 """In place of a value that an operation does not need, or does not write."""

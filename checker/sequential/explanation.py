@@ -5,12 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 
+import numpy as np
+
+from capsize.checker.explain.anomalies.phrases import action
+from capsize.checker.explain.effects import asked
 from capsize.checker.models.model import plain, same
-from capsize.checker.sequential.accesses import NO, READS, Access, Accesses, OutOfBudget, Steps
+from capsize.checker.sequential.accesses import NO, Access, Accesses, OutOfBudget, Steps
 from capsize.checker.sequential.precedence import INITIAL, Edge, Precedence
 from capsize.checker.sequential.search import find_order
 from capsize.history.columns import History
-from capsize.history.previous import previous_in
 from capsize.history.verdict import Anomaly
 
 NAME = "not-sequential"
@@ -24,13 +27,10 @@ def unwritten_anomaly(history: History, accesses: Accesses, number: int) -> Anom
     access = accesses.all[number]
     op, value = history[access.row], history.table[access.needs]
     seen = f"Client {_describe(history, access.row)}"
-    for row in range(len(history)):
-        other = history[row] if history.columns.key[row] == access.key else None
-        if other is not None and other.f not in READS and other.f != "delete":
-            written = other.value[1] if other.f == "cas" and isinstance(other.value, tuple) else other.value
-            if same(written, value):
-                because = f"{seen}, but only #{_row(history, row)} would have written {plain(value)}, and it failed."
-                return Anomaly("dirty-read", (because,), (other, op), key=op.key)
+    for row in np.flatnonzero(history.columns.key == access.key).tolist():
+        if (other := history[row]).f != "delete" and same(asked(other), (value,)):
+            because = f"{seen}, but only #{_row(history, row)} would have written {plain(value)}, and it failed."
+            return Anomaly("dirty-read", (because,), (other, op), key=op.key)
     return Anomaly("garbage-read", (f"{seen}, but no client wrote {plain(value)} there.",), (op,), key=op.key)
 
 
@@ -165,15 +165,4 @@ def _describe(history: History, index: int) -> str:
 def _describe_action(history: History, index: int) -> str:
     """Return what an operation did: `read 5 from key x (#7)`."""
     op = history[index]
-    key = "" if op.key is None else f"key {plain(op.key)}"
-    if op.f in READS:
-        text = f"read {plain(op.result)}{key and f' from {key}'}"
-    elif op.f == "cas" and isinstance(op.value, tuple):
-        old, new = map(plain, op.value)
-        text = f"found another value than {old}" if op.result is False else f"changed {old} to {new}"
-        text += key and f" in {key}"
-    else:
-        text = f"deleted {key or 'the value'}" if op.f == "delete" else f"wrote {plain(op.value)}{key and f' to {key}'}"
-        if previous := previous_in(op):
-            text += f" and found {plain(previous.value) if previous.is_exact else 'a value'}"
-    return f"{text} (#{_row(history, index)}{', no answer' if op.outcome == 'info' else ''})"
+    return f"{action(op, op.key)} (#{_row(history, index)}{', no answer' if op.outcome == 'info' else ''})"

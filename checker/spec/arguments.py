@@ -66,13 +66,17 @@ class Generator(ABC):
         """Return the values for which a query may show some of the state."""
         return [self.generate(supply)]
 
+    def alternatives(self) -> Sequence[Generator]:
+        """Return the generators of which it chooses one for each value."""
+        return [self]
+
     def sources(self) -> list[str]:
         """Return the sources of the `seen` generators in it."""
-        return []
+        return [each.source for each in self.alternatives() if isinstance(each, _Seen)]
 
     def is_unique(self) -> bool:
         """Return whether it may generate values that must not be used twice. A user's function always may."""
-        return False
+        return any(isinstance(each, _Unique | _Function) for each in self.alternatives())
 
     def written_values(self) -> Sequence[Any]:
         """Return some of its values as the user wrote them, with their enums."""
@@ -80,7 +84,7 @@ class Generator(ABC):
 
     def calls_function(self) -> bool:
         """Return whether this generator calls a user's function for some of its values."""
-        return False
+        return any(isinstance(each, _Function) for each in self.alternatives())
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,9 +103,6 @@ class _Seen(Generator):
 
     def examples(self, supply: Supply) -> Sequence[Any]:
         return supply.seen.get(self.source, ())
-
-    def sources(self) -> list[str]:
-        return [self.source]
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -126,9 +127,6 @@ class _Unique(Generator):
     def generate(self, supply: Supply) -> Any:
         number = next(supply.numbers)
         return number if self.template is None else self.template.replace("{}", str(number))
-
-    def is_unique(self) -> bool:
-        return True
 
 
 @dataclass(frozen=True)
@@ -158,14 +156,8 @@ class _Function(Generator):
     def repeats(self, value: Any) -> bool:
         return repr(value) in self._by_text
 
-    def is_unique(self) -> bool:
-        return True
-
     def written_values(self) -> Sequence[Any]:
         return self._samples
-
-    def calls_function(self) -> bool:
-        return True
 
     @cached_property
     def _samples(self) -> list[Any]:
@@ -228,17 +220,11 @@ class _OneOf(Generator):
     def examples(self, supply: Supply) -> Sequence[Any]:
         return [value for option in self.options for value in option.examples(supply)]
 
-    def sources(self) -> list[str]:
-        return [source for option in self.options for source in option.sources()]
-
-    def is_unique(self) -> bool:
-        return any(option.is_unique() for option in self.options)
+    def alternatives(self) -> Sequence[Generator]:
+        return [each for option in self.options for each in option.alternatives()]
 
     def written_values(self) -> Sequence[Any]:
         return [value for option in self.options for value in option.written_values()]
-
-    def calls_function(self) -> bool:
-        return any(option.calls_function() for option in self.options)
 
 
 def _likeness(value: Any, example: Any) -> float:

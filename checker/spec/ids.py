@@ -180,6 +180,15 @@ def as_id(value: object) -> IdValue | None:
     return value if can_be_id(value) else None
 
 
+def map_leaves(function: Callable[[Any], Any], answer: Any) -> Any:
+    """Return an answer in which `function` has replaced each single value, and each key of an object."""
+    if isinstance(answer, dict):
+        return type(answer)((function(name), map_leaves(function, item)) for name, item in answer.items())
+    if isinstance(answer, list):
+        return type(answer)(map_leaves(function, item) for item in answer)
+    return function(answer)
+
+
 class IdTable:
     """The ids of all states of one search. A known id has a bit, so that a number is a set of ids.
 
@@ -237,7 +246,7 @@ class IdTable:
 
     def marked(self, answer: Any) -> Any:
         """Return an answer with unknown ids in place of their stand-ins."""
-        if isinstance(answer, dict):
+        if isinstance(answer, dict):  # `map_leaves` would cost the search a further call for each value
             return type(answer)((self.marked(name), self.marked(item)) for name, item in answer.items())
         if isinstance(answer, list):
             return type(answer)(map(self.marked, answer))

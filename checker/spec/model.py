@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from typing import Any, ClassVar
 
 from capsize.checker.models.model import Inconsistent, Model, TooManyStates, Whole
-from capsize.checker.spec.answers import ANY, as_answer
+from capsize.checker.spec.answers import ANY
 from capsize.checker.spec.call import Request
 from capsize.checker.spec.definition import Definition, Spec, error_in
 from capsize.checker.spec.ids import IdTable, can_be_id
@@ -17,7 +17,7 @@ from capsize.checker.spec.ordinary import OrdinaryMachine
 from capsize.checker.spec.rehearsal import rehearse
 from capsize.checker.spec.shared import SharedState
 from capsize.checker.spec.state import restore
-from capsize.checker.spec.text import brief, call_text, expectation
+from capsize.checker.spec.text import brief, call_text, expectation, state_text, timer_text
 from capsize.checker.spec.time_steps import time_steps, uses_time
 from capsize.checker.spec.timers import EVENTS, TIMERS, WATCH, timers_of
 from capsize.checker.timers.clock import RunClock
@@ -195,11 +195,11 @@ class SpecModel(Model[frozenset[State]]):
     def _attributes_text(self, state: State) -> str:
         instance, table = restore(self.definition.cls, state.snapshot), state.ledger.table
         texts = [
-            f"{name}={_shown(value, table)}" for name, value in vars(instance).items() if name not in (TIMERS, EVENTS)
+            f"{name}={state_text(value, table)}"
+            for name, value in vars(instance).items()
+            if name not in (TIMERS, EVENTS)
         ]
-        for timer in timers_of(instance):
-            texts.append(f"timer {timer.method}({', '.join(_shown(each, table) for each in timer.arguments)})")
-        return ", ".join(texts)
+        return ", ".join([*texts, *(f"timer {timer_text(timer, table)}" for timer in timers_of(instance))])
 
 
 def _as_arguments(value: Any) -> dict[str, Any] | None:
@@ -210,13 +210,6 @@ def _as_arguments(value: Any) -> dict[str, Any] | None:
         return None
     fields = dict(pair for pair in value if isinstance(pair, list) and len(pair) == 2 and isinstance(pair[0], str))
     return fields if len(fields) == len(value) else None
-
-
-def _shown(value: Any, table: IdTable) -> str:
-    try:
-        return brief(table.marked(as_answer(value)))
-    except (TypeError, RecursionError):
-        return f"<{type(value).__name__}>"
 
 
 class _OneState(Whole[frozenset[State]], SpecModel):

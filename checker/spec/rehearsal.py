@@ -10,6 +10,7 @@ import itertools
 from collections import defaultdict
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass
+from functools import partial
 from typing import Any
 
 from capsize.checker.models.model import SpecError
@@ -17,7 +18,7 @@ from capsize.checker.spec.answers import ANY, EACH, Including
 from capsize.checker.spec.arguments import Supply
 from capsize.checker.spec.call import Request
 from capsize.checker.spec.definition import Definition, Method, error_in
-from capsize.checker.spec.ids import Id, IdTable, IdValue, TextWithIds, UnknownId, can_be_id
+from capsize.checker.spec.ids import Id, IdTable, IdValue, TextWithIds, UnknownId, can_be_id, map_leaves
 from capsize.checker.spec.machine import Branch, Machine, State
 from capsize.checker.spec.paths import Path, paths_in, values_at
 from capsize.checker.spec.shared import CLASS_ATTRIBUTE, SharedState
@@ -181,10 +182,12 @@ class Rehearsal:
             ledger = branch.call.ledger
             if ledger.with_values({each.id: self._planned[each.id] for each in ledger.ranges}) is not None:
                 shown: dict[UnknownId, IdValue] = {}
-                self._note_id_paths(request.method.name, self._with_ids(branch.answer, {}))
-                if self._rng.random() >= LOST_SHARE:
-                    self._learn(request.method.name, self._with_ids(branch.answer, shown), seen)
-                move = self._machine.move(state, branch, shown)
+                answer = map_leaves(partial(self._with_id, shown), branch.answer)
+                is_lost = self._rng.random() < LOST_SHARE
+                self._note_id_paths(request.method.name, answer)
+                if not is_lost:
+                    self._learn(request.method.name, answer, seen)
+                move = self._machine.move(state, branch, {} if is_lost else shown)
                 after = state if move is None else move[1]
                 self._note_ids(request, branch.answer, state, after)
                 return after
@@ -216,14 +219,8 @@ class Rehearsal:
             value = self._planned[unknown] = f"{unknown.kind}-{number}" if unknown.is_text else FIRST_NUMBER + number
             self._ids[str(value)] = _MadeUpId(unknown.kind, value)
 
-    def _with_ids(self, answer: Any, shown: dict[UnknownId, IdValue]) -> Any:
-        """Return an answer in which each id is a `_MadeUpId`. `shown` gets those that were unknown."""
-        if isinstance(answer, dict):
-            return type(answer)(
-                (self._with_ids(name, shown), self._with_ids(item, shown)) for name, item in answer.items()
-            )
-        if isinstance(answer, list):
-            return type(answer)(self._with_ids(item, shown) for item in answer)
+    def _with_id(self, shown: dict[UnknownId, IdValue], answer: Any) -> Any:
+        """Return a single value, or its `_MadeUpId` if it is an id. `shown` gets the ids that were unknown."""
         if isinstance(answer, UnknownId):
             answer = shown.setdefault(answer, self._planned[answer])
         elif isinstance(answer, TextWithIds):

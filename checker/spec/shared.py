@@ -8,13 +8,13 @@ from __future__ import annotations
 import inspect
 import sys
 from collections import deque
-from collections.abc import Callable, Generator, Hashable, Iterable, Iterator
+from collections.abc import Callable, Generator, Hashable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from enum import Enum
 from functools import partial
 from operator import is_
-from types import CellType, CodeType, FunctionType
+from types import CodeType, FunctionType
 from typing import Any
 
 from capsize.class_loader.scope import is_installed
@@ -31,7 +31,7 @@ class _Variable:
 
     name: str
     read: Callable[[], list[Any]]
-    write: Callable[[list[Any]], object]
+    write: Callable[..., object]
     parts: list[Any]
 
 
@@ -92,15 +92,15 @@ class SharedState:
             if len(parts) != len(variable.parts) or not all(map(is_, parts, variable.parts)):
                 names.append(variable.name)
                 self.changed = self.changed or variable.name
-                variable.write(variable.parts)
+                variable.write(*variable.parts)
         return names
 
-    def _watch(self, name: str, read: Callable[[], list[Any]], write: Callable[[list[Any]], object]) -> None:
+    def _watch(self, name: str, read: Callable[[], list[Any]], write: Callable[..., object]) -> None:
         self._variables.append(_Variable(name, read, write, read()))
         self._todo += [(name, part) for part in read()]
 
-    def _watch_attribute(self, name: str, owner: Any, attribute: str) -> None:
-        self._watch(name, lambda: [vars(owner).get(attribute, _MISSING)], partial(_set_attribute, owner, attribute))
+    def _watch_value(self, name: str, read: Callable[[], Any], write: Callable[[Any], object]) -> None:
+        self._watch(name, lambda: [read()], write)
 
     def _add(self, name: str, value: Any) -> None:
         if isinstance(value, dict):
@@ -130,7 +130,8 @@ class SharedState:
             if isinstance(value, FunctionType):
                 self._todo.append((attribute, value))
             elif not attribute.startswith("__"):
-                self._watch_attribute(f"{prefix}{attribute}", cls, attribute)
+                read = partial(vars(cls).get, attribute, _MISSING)
+                self._watch_value(f"{prefix}{attribute}", read, partial(setattr, cls, attribute))
 
     def _add_function(self, function: FunctionType) -> None:
         self._todo.append((function.__name__, getattr(function, "__wrapped__", None)))
@@ -142,16 +143,14 @@ class SharedState:
             if name == "__classdict__":  # Python 3.14 gives it to annotations; `copy` writes its cache there
                 continue
             with suppress(ValueError):  # the variable has no value yet
-                self._watch(f"the variable {name}", partial(_read_cell, cell), partial(_write_cell, cell))
+                read, write = partial(getattr, cell, "cell_contents"), partial(setattr, cell, "cell_contents")
+                self._watch_value(f"the variable {name}", read, write)
         names, variables = list(dict.fromkeys(_names_in(function.__code__))), function.__globals__
         modules = [value for name in names if inspect.ismodule(value := variables.get(name)) and _is_users(value)]
         for namespace in (variables, *map(vars, modules)):
             for name in filter(namespace.__contains__, names):
-                self._watch(
-                    f"the global variable {name}",
-                    partial(_read_key, namespace, name),
-                    partial(_write_key, namespace, name),
-                )
+                read, write = partial(namespace.get, name, _MISSING), partial(namespace.__setitem__, name)
+                self._watch_value(f"the global variable {name}", read, write)
 
 
 def _is_users(code: Any) -> bool:
@@ -171,32 +170,12 @@ def _names_in(code: CodeType) -> Iterator[str]:
             yield from _names_in(constant)
 
 
-def _set_attribute(owner: Any, attribute: str, parts: list[Any]) -> None:
-    setattr(owner, attribute, parts[0])
-
-
-def _read_cell(cell: CellType) -> list[Any]:
-    return [cell.cell_contents]
-
-
-def _write_cell(cell: CellType, parts: list[Any]) -> None:
-    cell.cell_contents = parts[0]
-
-
-def _read_key(namespace: dict[str, Any], name: str) -> list[Any]:
-    return [namespace.get(name, _MISSING)]
-
-
-def _write_key(namespace: dict[str, Any], name: str, parts: list[Any]) -> None:
-    namespace[name] = parts[0]
-
-
-def _refill(container: Any, items: Iterable[Any]) -> None:
+def _refill(container: Any, *items: Any) -> None:
     container.clear()
     (container.update if isinstance(container, set) else container.extend)(items)
 
 
-def _refill_dict(container: dict[Any, Any], parts: list[Any]) -> None:
+def _refill_dict(container: dict[Any, Any], *parts: Any) -> None:
     container.clear()
     for key, value in zip(parts, parts[len(parts) // 2 :], strict=False):
         container[key] = value

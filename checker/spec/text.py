@@ -5,15 +5,17 @@ from __future__ import annotations
 import json
 from typing import Any
 
-from capsize.checker.spec.answers import SCALARS, AnyOrder, Including
+from capsize.checker.spec.answers import SCALARS, AnyOrder, Including, as_answer
+from capsize.checker.spec.ids import IdTable
 from capsize.checker.spec.matching import Matcher
+from capsize.checker.spec.timers import Timer
 from capsize.history.operation import Invocation, Operation, thaw
 from capsize.text.formatting import middle_out
 
 LONGEST = 80
+"""Of a longer answer, only the part that differs is shown."""
 SAME_CHARACTERS = 10
 """Two long strings are shown from this many characters before their first difference."""
-"""Of a longer answer, only the part that differs is shown."""
 
 
 def json_text(value: Any) -> str:
@@ -50,6 +52,18 @@ def assertion_of(op: Operation, why: str, state: str) -> dict[str, Any]:
 def brief(value: Any) -> str:
     """Return a value as JSON, without the middle of a long one."""
     return middle_out(json_text(value), LONGEST)
+
+
+def state_text(value: Any, table: IdTable) -> str:
+    """Return a part of a state as `brief` does, with words for its unknown ids."""
+    try:
+        return brief(table.marked(as_answer(value)))
+    except (TypeError, RecursionError):
+        return f"<{type(value).__name__}>"
+
+
+def timer_text(timer: Timer, table: IdTable) -> str:
+    return f"{timer.method}({', '.join(state_text(each, table) for each in timer.arguments)})"
 
 
 def _part(text: str, start: int) -> str:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from enum import Enum, auto
+from functools import cache
 from typing import Any
 
 from capsize.checker.budget import Budget
@@ -52,7 +53,7 @@ class ModelOfRun:
         self.history = history
         self._model = model
         self._states: dict[tuple[Value, int], tuple[list[State], bool]] = {}
-        self._roles: dict[tuple[Invocation, Path, int], Role] = {}
+        self.role = cache(self._find_role)
 
     def explains(self, key: Value, answers: Iterable[tuple[Invocation, Any]] = (), now_ns: int = 0) -> Validity:
         """Return whether an object's history is linearizable if these answers follow it, all together, by `now_ns`.
@@ -86,19 +87,14 @@ class ModelOfRun:
             return False
         return self.explains(key, answers) is False and self.explains(key) is True
 
-    def role(self, query: Invocation, path: Path, time_ns: int) -> Role:
-        """Return the role of a place, in a state that the object may have had at this time."""
-        if (query, path, time_ns) not in self._roles:
-            try:
-                self._roles[query, path, time_ns] = self._find_role(query, path, time_ns)
-            except (SpecError, TooManyStates):
-                self._roles[query, path, time_ns] = Role.UNKNOWN
-        return self._roles[query, path, time_ns]
-
     def _find_role(self, query: Invocation, path: Path, time_ns: int) -> Role:
-        states, is_exact = self._states_at(query.key, time_ns)
-        request = self._request(query, time_ns)
-        choices = [[branch.answer for branch in self._model.machine.branches(state, request)] for state in states]
+        """Return the role of a place, in a state that the object may have had at this time."""
+        try:
+            states, is_exact = self._states_at(query.key, time_ns)
+            request = self._request(query, time_ns)
+            choices = [[branch.answer for branch in self._model.machine.branches(state, request)] for state in states]
+        except (SpecError, TooManyStates):
+            return Role.UNKNOWN
         role = _role([answer for answers in choices for answer in answers], path)
         if role is not Role.FIXED:
             return role

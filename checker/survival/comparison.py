@@ -113,16 +113,15 @@ class Comparison:
     def guess(self, mismatch: Mismatch) -> Guess | None:
         """Return the guess that stands between a settled mismatch and a bug; None if there is none."""
         difference = mismatch.difference
-        sides = difference.left, difference.right
         if self.exemptions.is_declared_state(mismatch):
             return None
         if self.role(mismatch) is Role.UNKNOWN:
             return Guess.UNDECIDED
         if difference.is_order:
             return Guess.ORDER
-        if any(isinstance(side, Refusal) for side in sides):
+        if mismatch.refusals:
             return Guess.REFUSAL if self._has_unusual_refusal(mismatch) else None
-        if all(side in BLANKS for side in sides):
+        if difference.left in BLANKS and difference.right in BLANKS:
             return Guess.BLANK
         if mismatch.is_between_nodes and self.seen.is_common(mismatch):
             empty = self.seen.without_state(mismatch.query, mismatch.stage.last, mismatch.left_nodes[0])
@@ -159,15 +158,11 @@ class Comparison:
 
     def role(self, mismatch: Mismatch) -> Role:
         """Return what the class says about the place of a mismatch. The model never sees a refusal."""
-        difference = mismatch.difference
-        if not self._settings.rule(mismatch.query).has_body or Refusal in (
-            type(difference.left),
-            type(difference.right),
-        ):
+        if mismatch.refusals or not self._settings.rule(mismatch.query).has_body:
             return Role.FURTHER
         if self._model is None:
             return Role.FREE
-        return self._model.role(mismatch.query, difference.right_path, mismatch.stage.time_ns)
+        return self._model.role(mismatch.query, mismatch.difference.right_path, mismatch.stage.time_ns)
 
     def is_recorded(self, stage: Stage, query: Invocation, history: History) -> bool:
         """Return whether an unexplained answer is also an operation, apart from what the model leaves open."""
@@ -205,8 +200,7 @@ class Comparison:
         return set() if len(refused) == len(answers) else {answer.error for each in refused for answer in each}
 
     def _has_unusual_refusal(self, mismatch: Mismatch) -> bool:
-        sides = mismatch.difference.left, mismatch.difference.right
-        return any(isinstance(side, Refusal) and side.error not in self._usual_refusals for side in sides)
+        return any(refusal.error not in self._usual_refusals for refusal in mismatch.refusals)
 
     # -- how long they must last --------------------------------------------------------------------------------------
     def settles(self, stage: Stage, query: Invocation) -> bool | None:

@@ -13,6 +13,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
+from functools import cache
 from itertools import pairwise
 from typing import Any
 
@@ -71,18 +72,13 @@ class Causes:
     def __init__(self, comparison: Comparison, changes: Sequence[Mismatch]) -> None:
         """`changes` are the settled mismatches of all stages in which the nodes agree."""
         self._comparison, self._seen, self._settings = comparison, comparison.seen, comparison.seen.settings
-        self._moved: dict[Stage, set[Field]] = {}
-        self._causes: dict[Mismatch, Cause | Why] = {}
+        self._moved_fields = cache(self._find_moved_fields)
+        self.of = cache(self._find)
+        """Return the cause of a change."""
         self._added = {change.field for change in changes if self._is_added_by_release(change)}
         self._rising = {
             each.field for each in changes if each.stage.step is SurvivalStep.LEADER_CHANGE and _rises_a_little(each)
         }
-
-    def of(self, change: Mismatch) -> Cause | Why:
-        """Return the cause of a change."""
-        if change not in self._causes:
-            self._causes[change] = self._find(change)
-        return self._causes[change]
 
     def _find(self, change: Mismatch) -> Cause | Why:
         if change.field in self._added and has_other_keys(change.difference) and self._meets_new_release(change):
@@ -216,12 +212,10 @@ class Causes:
         period_s = min(again.since_s(change.left_round), PERIODIC_S)
         return Cause.STEP if latest.control.since_s(again.last) >= period_s else Cause.NEEDS_NEW_CLONE
 
-    def _moved_fields(self, control: Stage) -> set[Field]:
+    def _find_moved_fields(self, control: Stage) -> set[Field]:
         """Return the fields that changed in any object during a control."""
-        if control not in self._moved:
-            changes = (each for rounds in pairwise(control.rounds) for each in self._seen.changes(*rounds))
-            self._moved[control] = {(query.f, difference.field) for query, _, difference in changes}
-        return self._moved[control]
+        changes = (each for rounds in pairwise(control.rounds) for each in self._seen.changes(*rounds))
+        return {(query.f, difference.field) for query, _, difference in changes}
 
 
 def _rises_a_little(change: Mismatch) -> bool:
@@ -253,7 +247,7 @@ class _Watch:
 
     def __init__(self, change: Mismatch, clone: Clone, seen: Observations, *, by_index: bool) -> None:
         self._change, self._clone, self._seen = change, clone, seen
-        self._values: dict[Round, list[str] | None] = {}
+        self.values = cache(self._find_values)
         self._is_own_clone = clone.key == change.query.key
         self._most_results = max(len(seen.queries_about(clone.key, heard)) for heard in clone.control.rounds)
         documents = {heard: self._of_clone(heard) for heard in clone.control.rounds}
@@ -267,12 +261,10 @@ class _Watch:
         self._furthest = min(self._series, key=self._series.__getitem__, default=clone.control.last)
         """The first round in which the clone was as far from the goal as it ever was."""
 
-    def values(self, heard: Round) -> list[str] | None:
+    def _find_values(self, heard: Round) -> list[str] | None:
         """Return the clone's values at the place; None if some of its queries had no result in this round."""
-        if heard not in self._values:
-            document = self._of_clone(heard)
-            self._values[heard] = None if document is None else self._values_in(document)
-        return self._values[heard]
+        document = self._of_clone(heard)
+        return None if document is None else self._values_in(document)
 
     def _values_in(self, document: dict[str, Any]) -> list[str]:
         found = _find([document], self._pattern)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from functools import cache
 from typing import Any
 
 from capsize.checker.spec.answers import without_ignored
@@ -39,6 +40,11 @@ class Mismatch:
         return left, (self.stage.last, self.right_nodes[0], self.difference.right)
 
     @property
+    def refusals(self) -> list[Refusal]:
+        """The sides that are no answer."""
+        return [side for side in (self.difference.left, self.difference.right) if isinstance(side, Refusal)]
+
+    @property
     def field(self) -> Field:
         """The field, whichever object has it."""
         return self.query.f, self.difference.field
@@ -61,7 +67,7 @@ class Observations:
         """The answers before the first command."""
         self._answers: dict[tuple[str, str], Any] = {}
         self._differences: dict[tuple[int, int], list[Difference]] = {}
-        self._changes: dict[tuple[Round, Round], list[tuple[Invocation, str, Difference]]] = {}
+        self.changes = cache(self._find_changes)
         self._fields: dict[int, dict[Path, list[Any]]] = {}
         self._values: dict[tuple[Round, str, str, Path], dict[Value, list[Any]]] = {}
         self._queries: dict[Round, dict[Value, list[Invocation]]] = {}
@@ -117,16 +123,14 @@ class Observations:
             self._differences[pair] = differences(left, right)
         return self._differences[pair]
 
-    def changes(self, earlier: Round, later: Round) -> list[tuple[Invocation, str, Difference]]:
+    def _find_changes(self, earlier: Round, later: Round) -> list[tuple[Invocation, str, Difference]]:
         """Return what has changed in the answer of each node that answered in both rounds."""
-        if (earlier, later) not in self._changes:
-            self._changes[earlier, later] = [
-                (query, node, difference)
-                for query, by_node in later.answers.items()
-                for node, answer in by_node.items()
-                for difference in self.differences(earlier.answers.get(query, {}).get(node, answer), answer)
-            ]
-        return self._changes[earlier, later]
+        return [
+            (query, node, difference)
+            for query, by_node in later.answers.items()
+            for node, answer in by_node.items()
+            for difference in self.differences(earlier.answers.get(query, {}).get(node, answer), answer)
+        ]
 
     def before(self, stage: Stage) -> Round:
         """Return the answers that the step must not change; none if it sent commands."""

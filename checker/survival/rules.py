@@ -8,7 +8,6 @@ from enum import StrEnum
 from typing import Any
 
 from capsize.checker.spec.answers import without_ignored
-from capsize.history.json_object import JsonObject
 
 
 class Why(StrEnum):
@@ -48,14 +47,3 @@ class QueryRule:
         for step in reversed(path):
             skeleton = {step: skeleton} if isinstance(step, str) else [skeleton]
         return "*" in self.compare or without_ignored(skeleton, self.compare) != skeleton
-
-    @classmethod
-    def from_json(cls, stored: JsonObject) -> QueryRule:
-        """Return the rule that `dataclasses.asdict` wrote."""
-        return cls(
-            local=stored.get("local") is True,
-            has_body=stored.get("has_body") is True,
-            ignore=tuple(stored.texts("ignore")),
-            compare=tuple(stored.texts("compare")),
-            ordered=stored.get("ordered"),
-        )

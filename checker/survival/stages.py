@@ -96,11 +96,10 @@ class Settings:
     @classmethod
     def from_json(cls, stored: JsonObject) -> Settings:
         """Return the settings that `dataclasses.asdict` wrote."""
-        rules = {f: QueryRule.from_json(stored.child("rules").child(f)) for f in stored.child("rules")}
-        return cls(
-            settle_s=stored["settle_s"],
-            catch_up_s=stored["catch_up_s"],
-            rules=rules,
+        rules = {f: stored.child("rules").child(f) for f in stored.child("rules")}
+        return stored.read(
+            cls,
+            rules={f: rule.read(QueryRule, ordered=rule.get("ordered")) for f, rule in rules.items()},
             unused=stored.get("unused"),
             uncertain=stored.array("uncertain"),
             upgraded=None if stored.get("upgraded") is None else stored.texts("upgraded"),

@@ -312,8 +312,7 @@ def _advice(mismatch: Mismatch, guess: Guess | None) -> str:
         return f"declare {f} with @query(ordered=True) or @query(ordered=False)"
     is_state = f'declare {f} with @query(compare=["{name or "*"}"]) if that is a bug'
     if guess is Guess.REFUSAL:
-        refusal = next(side for _, _, side in mismatch.sides if isinstance(side, Refusal))
-        return f"the error was: {refusal.error}; if that is an answer, let the client return it with `ok`"
+        return f"the error was: {mismatch.refusals[0].error}; if that is an answer, let the client return it with `ok`"
     if guess is Guess.BLANK:
         return f"{is_state}, or else let the client always return the same one"
     if name is None:

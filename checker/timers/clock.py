@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Collection, Iterator, Sequence
+from functools import cache
 from itertools import accumulate, pairwise
 
 from capsize.checker.liveness.limits import LINE as LIMITS
@@ -65,7 +66,7 @@ class RunClock:
         self.held_up = frozenset(() if timeline.leaders or is_single_node else held_up(self.answered))
         """The spans of the answered requests that may have waited for an election which no status shows."""
         self.disturbances = merge_spans([*recorded, *failures, *doubtful, *self.held_up])
-        self._delays: dict[int, list[Span]] = {}
+        self.slower_than = cache(self._find_slower)
         self._failures = sorted(failures)
         self._holdups = merge_spans([*recorded, *self.slower_than(COMMIT_NS), *(each[:2] for each in skipped)])
         self.backlogs = list(self._backlogs(history, commands))
@@ -81,11 +82,9 @@ class RunClock:
             backlog_ns = min(busy_ns[bisect_left(calls, skip.end_ns)], ns(skip.seconds), ns(self.silence_s))
             yield skip.start_ns, skip.end_ns + backlog_ns
 
-    def slower_than(self, duration_ns: int) -> list[Span]:
+    def _find_slower(self, duration_ns: int) -> list[Span]:
         """Return the merged spans of the answered requests that took longer."""
-        if duration_ns not in self._delays:
-            self._delays[duration_ns] = merge_spans(span for span in self.answered if span[1] - span[0] > duration_ns)
-        return self._delays[duration_ns]
+        return merge_spans(span for span in self.answered if span[1] - span[0] > duration_ns)
 
     def commits_promptly(self, lost: Operation, until_ns: int) -> bool:
         """Return whether nothing shows that the cluster can have held up a command whose answer was lost."""

@@ -26,8 +26,8 @@ def time_figures(objects: Mapping[Value, TimeFigures], history: History) -> dict
     lateness = next((each.lateness for each in objects.values() if each.lateness), None)
     return {
         "timers": {
-            "started": sum(each.started for each in objects.values()),
-            "seen": sum(each.seen for each in objects.values()),
+            "started": sum(map(len, kinds.values())),
+            "seen": sum(timer.is_seen for timers in kinds.values() for timer in timers),
             "kinds": [_kind_figures(kinds[kind]) for kind in sorted(kinds)],
             **({"late_unless_elected": lateness} if lateness else {}),
         },

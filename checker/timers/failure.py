@@ -10,17 +10,16 @@ import math
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from typing import Any
 
 from capsize.checker.budget import Budget
 from capsize.checker.explain.anomalies.phrases import client
 from capsize.checker.linearizability.best_first import STRATEGIES
 from capsize.checker.linearizability.outcome import Illegal
 from capsize.checker.models.model import SpecError, TooManyStates
-from capsize.checker.spec.answers import as_answer, leaves
+from capsize.checker.spec.answers import leaves
 from capsize.checker.spec.ids import can_be_id
 from capsize.checker.spec.model import SpecModel
-from capsize.checker.spec.text import brief, call_text
+from capsize.checker.spec.text import brief, call_text, state_text, timer_text
 from capsize.checker.spec.timers import Timer
 from capsize.checker.timers.clock import ROUNDING_NS
 from capsize.checker.timers.order import Pending, fits_after_timer, turns_with_timers
@@ -209,20 +208,14 @@ def _subject(search: TimedSearch, turn: Turn, each: Pending) -> str | None:
 
 
 def _call(search: TimedSearch, timer: Timer) -> str:
-    return f"{timer.method}({', '.join(_text(search, each) for each in timer.arguments)})"
-
-
-def _text(search: TimedSearch, value: Any) -> str:
-    try:
-        return brief(search.transitions.machine.table.marked(as_answer(value)))
-    except TypeError:
-        return f"<{type(value).__name__}>"
+    return timer_text(timer, search.transitions.machine.table)
 
 
 def _events(search: TimedSearch, turn: Turn) -> list[str]:
     """Return the events of a turn as texts. Its answer may have shown their ids."""
     assert turn.move is not None
-    return [_text(search, event) for event in search.transitions.events(turn.move.path[0][1])]
+    transitions = search.transitions
+    return [state_text(event, transitions.machine.table) for event in transitions.events(turn.move.path[0][1])]
 
 
 def _origin(search: TimedSearch, turn: Turn, pending: Sequence[Pending]) -> tuple[Operation, str]:

@@ -150,4 +150,3 @@ def find_ignored_among_read(
 CHAINS = Kernel(join_chains)
 PAST = Kernel(find_ignored_in_past)
 READ = Kernel(find_ignored_among_read)
-KERNELS = (CHAINS, PAST, READ)

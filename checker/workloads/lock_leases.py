@@ -10,8 +10,8 @@ from capsize.checker.budget import Budget
 from capsize.checker.linearizability import Linearizability
 from capsize.history.cluster.clock_changes import NEVER_NS, skips
 from capsize.history.columns import History
-from capsize.history.operation import OUTCOMES, Value
-from capsize.history.value_table import NONE
+from capsize.history.edits import as_unknown
+from capsize.history.operation import Value
 from capsize.history.verdict import Verdict
 
 REVOKED_WITHIN_NS = 1_000_000_000
@@ -46,10 +46,4 @@ def without_skipped_holds(history: History) -> History:
         until_ns = (operations[release[0]].return_ns if release else None) or NEVER_NS
         if any(start_ns <= until_ns and from_ns <= end_ns for start_ns, end_ns in spans):
             is_lost[acquire], is_kept[release] = True, False
-    columns = history.columns
-    return history.with_columns(
-        outcome=np.where(is_lost, OUTCOMES.index("info"), columns.outcome).astype(columns.outcome.dtype),
-        result=np.where(is_lost, NONE, columns.result).astype(columns.result.dtype),
-        ret=np.where(is_lost, -1, columns.ret),
-        return_ns=np.where(is_lost, -1, columns.return_ns),
-    ).take(is_kept)
+    return as_unknown(history, is_lost).take(is_kept)

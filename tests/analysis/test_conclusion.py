@@ -10,7 +10,7 @@ import pytest
 from capsize.analysis.conclusion import CheckResults, conclude
 from capsize.checker.assumptions.fit import FIGURE
 from capsize.checker.budget import Budget
-from capsize.checker.explain import explained
+from capsize.checker.explain.explanation import explained
 from capsize.checker.linearizability import Linearizability
 from capsize.checker.models import Register
 from capsize.cluster.known_bugs import KnownBug
@@ -44,7 +44,7 @@ def test_an_invalid_verdict_is_announced_before_it_is_explained():
 
 def test_the_evidence_of_a_run_reaches_each_step(tmp_path, monkeypatch):
     explain, diagnose = Mock(wraps=explained), Mock(wraps=with_diagnosis)
-    monkeypatch.setattr("capsize.checker.explain.explained", explain)
+    monkeypatch.setattr("capsize.checker.explain.explanation.explained", explain)
     monkeypatch.setattr("capsize.diagnosis.diagnose.with_diagnosis", diagnose)
     system = SimpleNamespace(known_bugs=[KnownBug("old", "it reads old values", "", ("stale-read", "lost-write"))])
     evidence = SimpleNamespace(
@@ -81,7 +81,7 @@ def test_assumptions_are_only_for_linearizability(caplog):
     assert not caplog.records
 
 
-@pytest.mark.parametrize("step", ["explain.explained", "assumptions.table.try_assumptions"])
+@pytest.mark.parametrize("step", ["explain.explanation.explained", "assumptions.table.try_assumptions"])
 def test_the_verdict_stands_if_a_step_breaks(monkeypatch, caplog, step):
     monkeypatch.setattr(f"capsize.checker.{step}", Mock(side_effect=KeyError))
     assert conclude(results_of(1)).valid is False

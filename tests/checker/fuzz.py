@@ -18,16 +18,14 @@ from typing import Any
 from capsize.analysis.analyze import check_stored_run
 from capsize.api.checking.path_result import analyze_path
 from capsize.checker.budget import Budget
-from capsize.checker.checker import Checker
 from capsize.checker.cluster.dumped_logs import check_dumped_logs
-from capsize.checker.cluster.polled_status import PolledState
-from capsize.checker.cluster.replica_digests import ReplicaDigests
+from capsize.checker.cluster.polled_status import check_polls
+from capsize.checker.cluster.replica_digests import check_replicas
 from capsize.checker.linearizability import check_linearizable
 from capsize.checker.linearizability.general import decide_general
 from capsize.checker.linearizability.outcome import Exhausted, Legal
 from capsize.checker.linearizability.wgl import decide_wgl
 from capsize.checker.models import MODELS
-from capsize.checker.online import PrefixChecker
 from capsize.checker.rollbacks.eras import floats
 from capsize.checker.transactions import check_transactions
 from capsize.checker.transactions.decide import Isolation
@@ -38,6 +36,7 @@ from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.verdict import Axis, Validity, Verdict, most_severe
 from capsize.workloads import WORKLOADS
+from tests.checker.eager_prefixes import EagerPrefixes
 
 from .oracles import OBJECTS, Line, logs_are_right, object_is_right, replicas_are_right, wrong_keys
 from .random_cluster import WRONGS, RandomCluster
@@ -151,8 +150,8 @@ def _safe(verdict: Verdict) -> Validity:
     return verdict.valid if verdict.axes else True
 
 
-def _said_by(checker: Checker, lines: Sequence[Line]) -> Validity:
-    return _safe(checker.check(History.from_events(lines), BUDGET))
+def _said_by(check: Callable[[History], Verdict], lines: Sequence[Line]) -> Validity:
+    return _safe(check(History.from_events(lines)))
 
 
 def dumped(dice: random.Random) -> list[str]:
@@ -168,9 +167,9 @@ def replicas(dice: random.Random) -> list[str]:
     """Compare the judge of what replicas amount to."""
     states = random_replicas(dice)
     line = {"time_ns": 1, "process": "nemesis", "type": "info", "f": "replicas", "value": {"states": states}}
-    verdict = _said_by(ReplicaDigests(), [line])
+    verdict = _said_by(check_replicas, [line])
     agreed(verdict, replicas_are_right(states), "replicas", [line])
-    agreed(_said_by(ReplicaDigests(), [with_other_nodes(line)]), verdict, "replicas, told with other nodes,", [line])
+    agreed(_said_by(check_replicas, [with_other_nodes(line)]), verdict, "replicas, told with other nodes,", [line])
     return [ANSWERS[verdict]]
 
 
@@ -182,8 +181,8 @@ def polled(dice: random.Random) -> list[str]:
     if wrong is not None:
         cluster.break_a_rule(wrong)
     lines = cluster.end()
-    verdict = _said_by(PolledState(), lines)
-    again = _said_by(PolledState(), [with_other_nodes(line) for line in lines])
+    verdict = _said_by(check_polls, lines)
+    again = _said_by(check_polls, [with_other_nodes(line) for line in lines])
     agreed(again, verdict, "polled, told with other nodes,", lines)
     if (verdict is False) is not (wrong is not None):
         raise Disagreement(_told(f"polled says {verdict} of a cluster with {wrong or 'nothing wrong'}", lines))
@@ -206,7 +205,7 @@ def run(workload: str, dice: random.Random) -> list[str]:
     lines = [{**line, "time_ns": number} for number, line in enumerate(lines)]  # as a recorder writes them
     cut = dice.random() < 0.1  # the tool was killed while it wrote the last line
     expected = object_is_right(name, lines[:-1] if cut else lines)
-    prefixes = PrefixChecker(WORKLOADS[workload](1, 4).judges()[0], budget=BUDGET, every=1)
+    prefixes = EagerPrefixes(WORKLOADS[workload](1, 4).judges()[0], budget=BUDGET, every=1)
     for line in lines[:-1] if cut else lines:
         prefixes.event(line)
     prefixes.check_now()

@@ -10,9 +10,9 @@ import pytest
 
 from capsize.checker.budget import Budget
 from capsize.checker.models import MODELS, MultiRegister, Register
-from capsize.checker.online import PrefixChecker
 from capsize.history.operation import Operation
 from capsize.workloads import WORKLOADS
+from tests.checker.eager_prefixes import EagerPrefixes
 from tests.checker.random_containers import MODELS_OF, possible, random_history, well_formed
 
 Event = dict[str, Any]
@@ -37,7 +37,7 @@ def events_of(operations: Iterable[Operation]) -> list[Event]:
 
 
 def test_the_first_answer_that_nothing_explains_is_named_among_many_keys() -> None:
-    checker = PrefixChecker(Register(), every=1_000)
+    checker = EagerPrefixes(Register(), every=1_000)
     events: list[Event] = []
     for number in range(60):
         key, at = number % 3, 20 * number
@@ -53,19 +53,19 @@ def test_the_first_answer_that_nothing_explains_is_named_among_many_keys() -> No
 
 
 def test_an_open_write_may_have_taken_effect() -> None:
-    checker = PrefixChecker(Register(), every=1)
+    checker = EagerPrefixes(Register(), every=1)
     events = [asked(0, "write", None, 1, at=1), asked(1, "read", at=2), told(1, "read", None, 1, at=3)]
     assert [checker.event(event) for event in events] == [None] * 3
     assert checker.event(told(0, "write", at=4, kind="fail")) is not None  # it never did
 
 
 def test_a_model_that_cannot_be_split_by_key_is_watched_whole() -> None:
-    assert not PrefixChecker(MultiRegister()).by_key
-    assert PrefixChecker(Register()).by_key
+    assert not EagerPrefixes(MultiRegister()).by_key
+    assert EagerPrefixes(Register()).by_key
 
 
 def test_a_key_on_which_the_budget_ran_out_is_given_up_and_counted() -> None:
-    checker = PrefixChecker(MODELS["counter"](), budget=Budget(steps=3), every=1)
+    checker = EagerPrefixes(MODELS["counter"](), budget=Budget(steps=3), every=1)
     for process in range(12):
         checker.event(asked(process, "incr", 1, 1 + process % 2, at=process))
     checker.event(asked(50, "read", 1, at=30))
@@ -84,7 +84,7 @@ def test_no_prefix_of_a_right_history_is_called_wrong(kind: str) -> None:
         history = random_history(kind, dice)
         if not well_formed(history):
             continue
-        checker = PrefixChecker(MODELS[MODELS_OF[kind]](), every=1)
+        checker = EagerPrefixes(MODELS[MODELS_OF[kind]](), every=1)
         for event in events_of(history):
             checker.event(event)
         valid = possible(kind, history)
@@ -96,12 +96,12 @@ def test_no_prefix_of_a_right_history_is_called_wrong(kind: str) -> None:
 @pytest.mark.parametrize("name", [name for name, workload in WORKLOADS.items() if workload.model])
 def test_every_workload_can_be_watched_key_by_key(name: str) -> None:
     by_model, *_ = WORKLOADS[name](7, 10).judges()
-    assert PrefixChecker(by_model).by_key
+    assert EagerPrefixes(by_model).by_key
 
 
 def test_what_is_remembered_has_a_bound_and_a_key_that_comes_back_is_given_up(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("capsize.checker.online.MAX_KEPT", 100)
-    checker = PrefixChecker(Register(), every=8)
+    checker = EagerPrefixes(Register(), every=8)
     for number in range(400):
         key, at = number // 10, 20 * number
         assert checker.event(asked(0, "write", key, number, at=at)) is None

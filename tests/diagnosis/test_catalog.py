@@ -9,7 +9,6 @@ from pathlib import Path
 
 import pytest
 
-from capsize.checker.cluster.polled_status import PolledState
 from capsize.checker.invariants import INVARIANTS
 from capsize.checker.liveness import stall
 from capsize.checker.transactions.anomalies import HEADLINES
@@ -70,7 +69,7 @@ def test_every_name_that_a_checker_can_report_has_a_row() -> None:
     assert {"crashed", "lost-increment", "not-linearizable", "not-sequential", "term-forgotten"} <= names
     names |= {*HEADLINES, *(invariant.name for invariant in INVARIANTS.values())}
     names |= stall.STALLS
-    assert names - CATALOG.keys() <= {PolledState.name}  # its module has a variable `name`, too
+    assert names <= CATALOG.keys()
 
 
 def test_a_name_has_one_row_with_a_sentence_and_its_invariant() -> None:

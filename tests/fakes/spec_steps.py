@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from capsize.checker.explain import explained
+from capsize.checker.explain.explanation import explained
 from capsize.checker.linearizability import check_linearizable
 from capsize.checker.spec.definition import Definition, Spec, command, query
 from capsize.checker.spec.model import model_of

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from primary_core import HELLO, Primary
 
-from capsize.checker.invariants import RaftInvariants
+from capsize.checker.invariants import check_traces
 from capsize.history.verdict import Verdict
 from capsize.nemesis.schedule import parse
 from capsize.report.html.timeline.faults import fault_rows
@@ -130,7 +130,7 @@ def test_entries_that_a_core_does_not_report_are_not_held_against_it(
     run, verdict = execute([], core=Reporting(**applied))
     assert {anomaly.name for anomaly in verdict.anomalies} == expected
     lines = {node: [fact.to_json() for fact in run.facts if fact.node == node] for node in ("n1", "n2", "n3")}
-    stored = RaftInvariants([list(parse_trace(trace)) for trace in lines.values()]).check()
+    stored = check_traces([list(parse_trace(trace)) for trace in lines.values()])
     assert {anomaly.name for anomaly in stored.anomalies} == expected, "`capsize check` reads the stored facts"
 
 

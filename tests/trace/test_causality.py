@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 import pytest
 
-from capsize.checker.invariants import RaftInvariants
+from capsize.checker.invariants import check_traces
 from capsize.trace import causality
 from capsize.trace.causality import causal_order
 from capsize.trace.events import TraceEvent, parse_trace
@@ -105,7 +105,7 @@ def test_memory_does_not_grow_with_the_length_of_the_traces(monkeypatch: pytest.
     peaks: list[int] = []
     for count in (10, 500, 2_500):  # the first time something is loaded, too
         tracemalloc.start()
-        verdict = RaftInvariants([Heartbeats("n1", count), Heartbeats("n2", count)]).check()
+        verdict = check_traces([Heartbeats("n1", count), Heartbeats("n2", count)])
         peaks.append(tracemalloc.get_traced_memory()[1])
         tracemalloc.stop()
         assert verdict.figures["events"] == 4 * count + 2

@@ -7,7 +7,7 @@ import json
 import pytest
 from mentions import mentions
 
-from capsize.checker.invariants import RaftInvariants
+from capsize.checker.invariants import check_traces
 from capsize.history.verdict import Verdict
 from capsize.trace.election_log import RULES, election_traces, read_log
 
@@ -49,7 +49,7 @@ def candidate(node: str, ms: int, *voters: str, term: int = 2, leads: bool = Tru
 
 def judged(logs: dict[str, list[str]], *, one_clock: bool = True) -> Verdict:
     read = [read_log(node, [text + "\n" for text in lines]) for node, lines in logs.items()]
-    return RaftInvariants(election_traces(read, offset_ns=0 if one_clock else None), only=RULES).check()
+    return check_traces(election_traces(read, offset_ns=0 if one_clock else None), only=RULES)
 
 
 def names(verdict: Verdict) -> list[str]:
@@ -142,7 +142,7 @@ def test_a_node_that_capsize_wiped_may_start_empty_with_its_old_id(wiped: list[s
     logs = elected()
     logs["n3"] += [text.replace("lastindex: 5", f"lastindex: {last}") for text in start("n3", 20, term=0)]
     read = [read_log(node, [text + "\n" for text in lines]) for node, lines in logs.items()]
-    assert RaftInvariants(election_traces(read, wiped=wiped), only=RULES).check().valid is valid
+    assert check_traces(election_traces(read, wiped=wiped), only=RULES).valid is valid
 
 
 def test_a_single_node_may_lead_a_term_again() -> None:

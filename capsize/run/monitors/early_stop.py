@@ -17,7 +17,7 @@ from typing import Any
 from capsize.checker.budget import Budget
 from capsize.checker.checker import Checker
 from capsize.checker.cluster.crashed import check_crashes
-from capsize.checker.cluster.polled_status import PolledState
+from capsize.checker.cluster.polled_status import check_polls
 from capsize.checker.linearizability import Linearizability
 from capsize.checker.models.model import plain
 from capsize.checker.online import PrefixChecker
@@ -35,7 +35,6 @@ REST_S = 0.25
 REST_FACTOR = 4
 DEFERRED_S = 10.0
 """The longest time for which a check is deferred: on a broken server, a scenario can take minutes."""
-ONLY_WHEN_CALLED = 1 << 62
 JOIN_S = 5.0
 BUDGET = Budget(steps=100_000, bytes=1 << 26)
 """The budget for one key each time: about a second in plain Python."""
@@ -81,9 +80,7 @@ class EarlyStop:
         self._live = live
         self.anomaly: FirstAnomaly | None = None
         self._checkers = [
-            PrefixChecker(checker, budget=BUDGET, every=ONLY_WHEN_CALLED)
-            for checker in checkers
-            if isinstance(checker, Linearizability)
+            PrefixChecker(checker, BUDGET) for checker in checkers if isinstance(checker, Linearizability)
         ]
         self._began_s = 0.0
         self._broke = ""
@@ -174,7 +171,7 @@ class EarlyStop:
             elif status.get("role") in ("leader", "follower"):
                 self._terms[replica] = max(term, highest)
         if fallen:
-            self._ask(lambda history: PolledState().check(history, BUDGET), fallen[0])
+            self._ask(check_polls, fallen[0])
             self._rest()
 
     def _ask(self, check: Callable[[History], Verdict], event: Mapping[str, Any]) -> None:

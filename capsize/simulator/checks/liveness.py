@@ -13,7 +13,7 @@ from dataclasses import replace
 from typing import Any
 
 from capsize.analysis.simulation.facts import BOUNDED, Check, Obstacle
-from capsize.checker.liveness.majorities import PARTIAL_PARTITION, STALLED_DISK
+from capsize.checker.liveness.limits import PARTIAL_PARTITION, STALLED_DISK
 from capsize.checker.liveness.stall import LEFT_BEHIND, MAJORITY_STALLED, NODE_STALLED, Stall, frequent_errors
 from capsize.checker.liveness.tally import Tally
 from capsize.history.operation import Invocation

@@ -24,7 +24,7 @@ from typing import Any, Protocol
 
 import orjson
 
-from capsize.checker.liveness.majorities import CLAIMS
+from capsize.checker.liveness.limits import CLAIMS
 from capsize.credentials import note_options, note_settings
 from capsize.diagnosis.crash_output import ProcessEnd
 from capsize.errors import AdapterError, UsageError

@@ -16,7 +16,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any, cast
 
-from capsize.checker.liveness.majorities import PARTIAL_PARTITION, STALLED_DISK
+from capsize.checker.liveness.limits import PARTIAL_PARTITION, STALLED_DISK
 from capsize.errors import UsageError, in_words
 from capsize.raft import mutants, quirks
 from capsize.raft.configuration import Configuration

@@ -25,7 +25,7 @@ from capsize.analysis.conclusion import explain
 from capsize.analysis.ignoring import finding_name, names_of
 from capsize.analysis.simulation import applied_checks
 from capsize.analysis.simulation.core_rules import VIOLATION
-from capsize.checker.explain import NOT_LINEARIZABLE
+from capsize.checker.explain.proof import NOT_LINEARIZABLE
 from capsize.checker.models.model import plain
 from capsize.diagnosis.catalog import anomaly_name
 from capsize.errors import AdapterError, no_such

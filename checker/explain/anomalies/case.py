@@ -14,16 +14,17 @@ from functools import cached_property
 from typing import Any
 
 from capsize.checker.explain.anomalies.ledger import Ledger, register_ledger
-from capsize.checker.explain.anomalies.phrases import action, client, counted
+from capsize.checker.explain.anomalies.phrases import action, client
 from capsize.checker.explain.context import Context, fate_of
 from capsize.checker.explain.minimize.ddmin import Item
 from capsize.checker.models.model import Model
 from capsize.history.operation import Operation, Value
-from capsize.text.formatting import DECIMALS, seconds
+from capsize.text.formatting import DECIMALS, count, seconds
 from capsize.text.joining import joined
 
 MAX_STEPS = 40
 """Operations described one by one."""
+MAX_NAMED = 4
 
 Proof = tuple[tuple[Item, ...], Model[Any]]
 """The `items` and the `model` of a `Match`."""
@@ -142,7 +143,7 @@ class Case:
             late = item.checked.ret is None and item.shown.ret is not None
             sentences.append(self.describe(item.shown) + ("; only its call matters." if late else "."))
         if len(ordered) > MAX_STEPS:
-            sentences.append(f"And {counted(len(ordered) - MAX_STEPS, 'more operation')}.")
+            sentences.append(f"And {count(len(ordered) - MAX_STEPS, 'more operation')}.")
         ops = [item.checked for item in ordered[:MAX_STEPS]]
         for first in ops:
             after = [op for op in ops if ends_before(first, op)]
@@ -163,12 +164,10 @@ class Case:
         """Return whether the traces show that no node had the log entry of a change any more when `read` returned."""
         return fate_of(op, read.return_ns, self.context).gone
 
-    def several(self, operations: Sequence[Operation], most: int = 4) -> str:
+    def several(self, operations: Sequence[Operation]) -> str:
         """Return "#1, #2 and #3"; of many the first few, and how many more."""
-        names = [self.number(op) for op in operations[:most]]
-        if len(operations) > most:
-            return f"{', '.join(names)} and {len(operations) - most:,} more"
-        return joined(names)
+        more = [f"{len(operations) - MAX_NAMED:,} more"] if len(operations) > MAX_NAMED else []
+        return joined([*map(self.number, operations[:MAX_NAMED]), *more])
 
 
 # --- operations ---

@@ -9,11 +9,11 @@ from itertools import islice
 from typing import Any
 
 from capsize.checker.explain.anomalies.case import Case, Match, Proof, by_call, ends_before, returned
-from capsize.checker.explain.anomalies.phrases import counted
 from capsize.checker.explain.effects import READS
 from capsize.checker.explain.transitions import Transition, as_transitions, proof_by_transitions
 from capsize.checker.models import Counter, KeyValue, Model
 from capsize.history.operation import Operation
+from capsize.text.formatting import count
 
 NEAREST = 6
 """Earlier moments that each moment is compared with."""
@@ -188,7 +188,7 @@ def _still_there(case: Case, initial: int, increments: Increments) -> Operation 
 
 def _amounts(operations: Sequence[Operation]) -> str:
     total = sum(map(_amount, operations))
-    return f"{counted(len(operations), 'change')} ({total:+} in total)"
+    return f"{count(len(operations), 'change')} ({total:+} in total)"
 
 
 def _counting(increments: Increments) -> list[Operation]:

@@ -84,7 +84,6 @@ def _gone(items: Container, resets: Sequence[Operation]) -> Match | None:
             value = quoted(entry.value)
             found = f"found {value} {times(now[entry])}" if entry in now else f"did not find {value}"
             seen = f"seen it {times(was[entry])}" if entry in now else "seen it"
-            either_read = bool(resets)  # then the earlier read may be older than a reset
             summary = f"{items.case.opening(read.op, found)}, but {name(before)} had already {seen}."
             proof = items.proof([before, read.op], entry, model=OnlyGrows())
             return items.case.match(
@@ -93,7 +92,7 @@ def _gone(items: Container, resets: Sequence[Operation]) -> Match | None:
                 proof,
                 beside=_only_appends(entry),
                 wrong=None if resets else read.op,
-                either_read=either_read,
+                either_read=bool(resets),  # then the earlier read may be older than a reset
             )
     return None
 
@@ -147,7 +146,7 @@ def _as_list(case: Case, model: Model[Any]) -> Ledger | None:
     shown: dict[tuple[int, int], tuple[Value, ...]] = {}
     total = 0
     for op in reads:
-        items = split(op.result)
+        items = () if op.result is None else split(op.result)
         if items is None or (total := total + len(items)) > MAX_ITEMS:
             return None
         shown[op.identity] = items
@@ -160,11 +159,11 @@ def _splitter(model: Model[Any], appended: Sequence[Value]) -> Callable[[Value],
     Return None if the key is no sequence.
     """
     if isinstance(model, AppendOnlyList):
-        return _of_lists
+        return lambda result: result if isinstance(result, tuple) else None
     if type(model) is not KeyValue or model.initial is not None:
         return None
-    if all(isinstance(item, tuple) and len(item) == 1 for item in appended):
-        return _of_arrays
+    if all(isinstance(item, tuple) and len(item) == 1 for item in appended):  # each item is an array of one
+        return lambda result: tuple((item,) for item in result) if isinstance(result, tuple) else None
     texts = sorted({item for item in appended if isinstance(item, str)})
     if len(texts) < len({typed(item) for item in appended}) or "" in texts:
         return None
@@ -174,8 +173,6 @@ def _splitter(model: Model[Any], appended: Sequence[Value]) -> Callable[[Value],
     known = set(texts)
 
     def split(result: Value) -> tuple[Value, ...] | None:
-        if result is None:
-            return ()
         if not isinstance(result, str):
             return None
         items: list[Value] = []
@@ -189,16 +186,3 @@ def _splitter(model: Model[Any], appended: Sequence[Value]) -> Callable[[Value],
         return tuple(items)
 
     return split
-
-
-def _of_lists(result: Value) -> tuple[Value, ...] | None:
-    if result is None:
-        return ()
-    return result if isinstance(result, tuple) else None
-
-
-def _of_arrays(result: Value) -> tuple[Value, ...] | None:
-    """Return the items of an array that grew by arrays of one item: an array of one for each."""
-    if result is None:
-        return ()
-    return tuple((item,) for item in result) if isinstance(result, tuple) else None

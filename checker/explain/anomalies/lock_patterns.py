@@ -15,12 +15,13 @@ from capsize.checker.explain.anomalies.case import (
     may_lie_between,
     returned,
 )
-from capsize.checker.explain.anomalies.phrases import clients, counted, name
+from capsize.checker.explain.anomalies.phrases import clients, name
 from capsize.checker.explain.minimize.ddmin import Item, cut
 from capsize.checker.explain.transitions import Transition, proof_by_transitions, with_transitions
 from capsize.checker.models import FencedLock, Model, Mutex
 from capsize.checker.models.locks import token_of
 from capsize.history.operation import Operation
+from capsize.text.formatting import count
 
 STRETCH_MAX = 64
 """Acquires (or releases) in a row that `_stretch` looks at from one start."""
@@ -196,7 +197,7 @@ def _explain_too_many(case: Case, inside: list[Operation], over: list[Operation]
     span = "Up to" if from_start else f"From{case.at(inside[0].call_ns, ' ')} ({case.number(inside[0])}) to"
     because = [
         f"{span}{case.at(last.return_ns, ' ')} ({case.number(last)}), {len(inside)} {what} succeeded, but at most "
-        f"{counted(len(over), other)} can have taken effect: the two must take turns.",
+        f"{count(len(over), other)} can have taken effect: the two must take turns.",
         f"The first of them: {case.describe(inside[0])}.",
         f"The last of them: {case.describe(last)}.",
         *(_by_owner(case) if takes and over else ()),

@@ -6,12 +6,13 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from capsize.checker.explain.anomalies.case import Case, Match, Proof, ends_before, returned
-from capsize.checker.explain.anomalies.phrases import client, counted, server, short
+from capsize.checker.explain.anomalies.phrases import client, server, short
 from capsize.checker.explain.anomalies.write_order import Evidence, WriteOrder, order_of
 from capsize.checker.explain.effects import READS, observed, written
 from capsize.checker.explain.revisions import repeats_in
 from capsize.history.operation import Operation
 from capsize.history.previous import CHANGES
+from capsize.text.formatting import count
 from capsize.trace.clocks.origin import log_position
 
 
@@ -115,7 +116,7 @@ def _lost_write(case: Case, overtaken: Overtaken, proof: Proof) -> Match | None:
     where = f" It was {state} on {server(first)}{case.at(first.return_ns)}." if server(first) else ""
     because = [f"{case.opening(after)}, but no client {never}.{where}", *_course(case, overtaken, overtaken.replaced)]
     if not saw_new:
-        later = counted(sum(op.call > since for entry in case.register for op in entry.seen), "later answer")
+        later = count(sum(op.call > since for entry in case.register for op in entry.seen), "later answer")
         because.append(f"No client ever saw {overtaken.values[1]}: {later} showed something else.")
     because += [*_behind(read, after), *case.fate(after, None)]
     return Match("lost-write", because, *proof, overtaken.beside, after)

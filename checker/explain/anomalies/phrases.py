@@ -134,11 +134,6 @@ def listed(values: Sequence[Value]) -> str:
     return joined(texts) if len(texts) <= MAX_LISTED else f"{', '.join(texts[:MAX_LISTED])} …"
 
 
-def counted(number: int, noun: str, plural: str = "") -> str:
-    """Return "1 operation", "2 operations"."""
-    return f"{number:,} {noun if number == 1 else plural or noun + 's'}"
-
-
 def sentence(text: str) -> str:
     """Return `text` with a full stop, unless it ends like a sentence already.
 

@@ -9,9 +9,10 @@ from typing import Any
 from capsize.checker.explain.anomalies.case import Case, Match, by_call, ends_before, returned
 from capsize.checker.explain.anomalies.containers import Container, contradicted
 from capsize.checker.explain.anomalies.ledger import Entry, Ledger, Read
-from capsize.checker.explain.anomalies.phrases import clients, counted, listed, quoted, times
+from capsize.checker.explain.anomalies.phrases import clients, listed, quoted, times
 from capsize.checker.models import AtLeastOnceQueue, Model, Queue
 from capsize.history.operation import Operation
+from capsize.text.formatting import count
 
 
 def find(case: Case, model: Model[Any]) -> Match | None:
@@ -82,7 +83,7 @@ def _skipped(queue: Container) -> Match | None:
         entry, more = skipped[0], [other.value for other in skipped[1:]]
         opening = queue.case.opening(read.op, f"found {quoted(first.value)} without {quoted(entry.value)}")
         summary = f"{opening}, but {quoted(entry.value)} was enqueued later and cannot have left first."
-        remarks = [f"{counted(len(more), 'more later element')} missing: {listed(more)}."] if more else []
+        remarks = [f"{count(len(more), 'more later element')} missing: {listed(more)}."] if more else []
         remarks += queue.case.fate(entry.put, read.op.return_ns if entry.seen else None)
         proof = queue.proof([first.put, entry.put, *_takers(queue, read.op), read.op], first, entry)
         return queue.case.match("stale-read" if entry.seen else "lost-element", summary, proof, *remarks)
@@ -131,7 +132,7 @@ def _explain_lost(queue: Container, read: Operation, known: dict[Entry, Operatio
         what, were = f"{len(values)} elements ({listed(values)})", "they were"
     remarks: list[str] = []
     if takers:
-        remarks.append(f"{counted(len(takers), 'dequeue')} without an answer can have taken at most {len(takers)}.")
+        remarks.append(f"{count(len(takers), 'dequeue')} without an answer can have taken at most {len(takers)}.")
     if seen_later:
         remarks.append(f"Later operations still saw {listed(list(seen_later.values()))}.")
     remarks += queue.case.fate(few[0].put, None if lost else read.return_ns)

@@ -9,9 +9,10 @@ from typing import Any
 from capsize.checker.explain.anomalies.case import Case, Match, by_call, ends_before, returned
 from capsize.checker.explain.anomalies.containers import MAX_COMPARED, Container, contradicted
 from capsize.checker.explain.anomalies.ledger import Entry, Ledger
-from capsize.checker.explain.anomalies.phrases import counted, listed, quoted
+from capsize.checker.explain.anomalies.phrases import listed, quoted
 from capsize.checker.models import Model, Set
 from capsize.history.operation import Operation
+from capsize.text.formatting import count
 
 
 def find(case: Case, model: Model[Any]) -> Match | None:
@@ -40,7 +41,7 @@ def _missing(elements: Container, entry: Entry) -> Match | None:
         removals = [f"No removal of {value} can have taken effect between the two."] if entry.takes else []
         return elements.missing(entry, known, read, *removals, lost=False)
     lost = [other.value for other in ledger if other is not entry and _lost_since(ledger, other)]
-    more = [f"{counted(len(lost), 'more acknowledged element')} lost: {listed(lost)}."] if lost else []
+    more = [f"{count(len(lost), 'more acknowledged element')} lost: {listed(lost)}."] if lost else []
     return elements.missing(entry, known, since, *more, lost=True)
 
 

@@ -107,6 +107,19 @@ def smallest(
     return items
 
 
+def without_groups(
+    items: list[T], groups: list[list[T]], holds: Callable[[list[T]], bool], gives_up: Callable[[], bool], size: int = 0
+) -> list[T]:
+    """Return `items` without as many of the groups as possible, so that the rest still `holds`; see `smallest`."""
+
+    def rest(kept: list[list[T]]) -> list[T]:
+        staying = set(map(id, kept))
+        dropped = {id(item) for group in groups if id(group) not in staying for item in group}
+        return [item for item in items if id(item) not in dropped]
+
+    return rest(smallest(groups, lambda kept: kept if holds(rest(kept)) else None, size=size, gives_up=gives_up))
+
+
 def fewest(items: Sequence[T], fails: Callable[[list[T]], bool]) -> list[T]:
     """Return few of `items` with which a run still fails.
 

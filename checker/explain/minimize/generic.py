@@ -18,12 +18,13 @@ For models that translate into registers, `shrinking` leaves out far more.
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from itertools import pairwise
 from typing import Any
 
-from capsize.checker.explain.minimize.ddmin import Item, SearchBudget, cut, smallest
+from capsize.checker.explain.anomalies.ledger import elements_of
+from capsize.checker.explain.minimize.ddmin import Item, SearchBudget, cut, smallest, without_groups
 from capsize.checker.models import AppendOnlyList, AtLeastOnceQueue, Model, Queue
 from capsize.checker.models.model import typed
 from capsize.history.operation import Operation, Value
@@ -64,8 +65,9 @@ def narrowed(
     if type(model) is Queue:
         before: list[Item] = []
         while len(items) != len(before):
-            before, items = items, _without_needless(items, matched(items), impossible, budget)
-    items = _without_needless(items, [[item] for item in items if model.observes(item.checked)], impossible, budget)
+            before, items = items, without_groups(items, matched(items), impossible, budget.is_empty)
+    observers = [[item] for item in items if model.observes(item.checked)]
+    items = without_groups(items, observers, impossible, budget.is_empty)
     return tuple(items) if budget.confirmed([item.checked for item in items], model) else None
 
 
@@ -85,8 +87,7 @@ def _restricted(items: Sequence[Item], values: Sequence[Value]) -> list[Item]:
     for item in items:
         op = item.checked
         if op.f == "read":
-            listed = op.result if isinstance(op.result, tuple) else ()
-            result = tuple(value for value in listed if typed(value) in wanted)
+            result = tuple(value for value in elements_of(op) if typed(value) in wanted)
             rest.append(Item(item.shown, replace(op, result=result if op.outcome == "ok" else None)))
         elif all(typed(value) in wanted for value in _values(op)):
             rest.append(item)
@@ -97,22 +98,8 @@ def _values(op: Operation) -> tuple[Value, ...]:
     if op.f in ("enqueue", "append"):
         return (op.value,)
     if op.f == "read":
-        return op.result if isinstance(op.result, tuple) else ()
+        return elements_of(op)
     return () if op.result is None else (op.result,)
-
-
-def _without_needless(
-    items: list[Item], groups: Sequence[list[Item]], impossible: Callable[[Sequence[Item]], bool], budget: SearchBudget
-) -> list[Item]:
-    """Return `items` without as many of the groups as possible."""
-
-    def without(kept: Sequence[list[Item]]) -> list[Item]:
-        removed = {id(item) for group in groups for item in group} - {id(item) for group in kept for item in group}
-        return [item for item in items if id(item) not in removed]
-
-    return without(
-        smallest(list(groups), lambda some: some if impossible(without(some)) else None, gives_up=budget.is_empty)
-    )
 
 
 def matched(items: Sequence[Item]) -> list[list[Item]]:

@@ -63,11 +63,10 @@ def shrunk(
     kept = [item for item in kept if item.checked.ret is not None or item.transition.changes]
     times = [time for op in operations for time in (op.call_ns, op.return_ns) if time is not None]
     shrinking = _Shrinking(transitions.initial, budget, tied=len(set(times)) < len(times))
-    kept, known = shrinking.window(kept)
-    if not kept:
+    if not (kept := shrinking.window(kept)):
         return None
-    kept = shrinking.fewer(kept, known=known)
-    return tuple(_item(item, model) for item in kept) if shrinking.confirmed(kept, known=known) else None
+    kept = shrinking.fewer(kept)
+    return tuple(_item(item, model) for item in kept) if budget.confirmed(*shrinking.to_check(kept)) else None
 
 
 def _item(kept: Kept, model: Model[Any]) -> Item:
@@ -81,38 +80,31 @@ class _Shrinking:
 
     def __init__(self, initial: Value, budget: SearchBudget, *, tied: bool) -> None:
         self.initial, self.budget, self.tied = initial, budget, tied
+        self.is_start_known = False
+        """Whether the window includes the start of the history."""
 
-    def impossible(self, kept: Sequence[Kept], *, known: bool) -> bool:
-        return self.budget.left > 0 and self.budget.impossible(
-            *self._to_check(kept, known=known), is_plain=not self.tied
-        )
+    def impossible(self, kept: Sequence[Kept]) -> bool:
+        return self.budget.left > 0 and self.budget.impossible(*self.to_check(kept), is_plain=not self.tied)
 
-    def confirmed(self, kept: Sequence[Kept], *, known: bool) -> bool:
-        """Return whether the independent oracle also finds them impossible."""
-        return self.budget.confirmed(*self._to_check(kept, known=known))
+    def to_check(self, kept: Sequence[Kept]) -> tuple[list[Operation], Model[Any]]:
+        operations, transitions = [item.checked for item in kept], [item.transition for item in kept]
+        return with_transitions(operations, transitions, self.initial, known=self.is_start_known)
 
-    def _to_check(self, kept: Sequence[Kept], *, known: bool) -> tuple[list[Operation], Model[Any]]:
-        return with_transitions(
-            [item.checked for item in kept], [item.transition for item in kept], self.initial, known=known
-        )
-
-    def window(self, kept: list[Kept]) -> tuple[list[Kept], bool]:
-        """Return the first impossible window, growing from the end, and whether it includes the history's start."""
+    def window(self, kept: list[Kept]) -> list[Kept]:
+        """Return the first impossible window, growing from the end; [] if there is none."""
         ends = [item.checked.call for item in kept]
         ends += [item.checked.ret for item in kept if item.checked.ret is not None]
         ends.sort(reverse=True)
         size = FIRST_WINDOW
         while size < len(ends) and size <= LAST_WINDOW:
             inside = _since(kept, ends[size])
-            if self.impossible(inside, known=False):
-                return inside, False
+            if self.impossible(inside):
+                return inside
             size *= 2
-        kept = _without_idle(kept)
-        if len(ends) <= LAST_WINDOW and self.impossible(kept, known=True):
-            return kept, True
-        return [], True
+        kept, self.is_start_known = _without_idle(kept), True
+        return kept if len(ends) <= LAST_WINDOW and self.impossible(kept) else []
 
-    def fewer(self, kept: list[Kept], *, known: bool) -> list[Kept]:
+    def fewer(self, kept: list[Kept]) -> list[Kept]:
         """Return the rest when no further operation can be left out."""
         whole = kept
         possible: set[tuple[int, ...]] = set()  # many attempts settle on the same operations
@@ -120,7 +112,7 @@ class _Shrinking:
         def attempt(some: list[Kept]) -> list[Kept] | None:
             settled = self._settled(some, whole)
             calls = tuple(item.shown.call for item in settled)
-            if len(settled) < len(kept) and calls not in possible and self.impossible(settled, known=known):
+            if len(settled) < len(kept) and calls not in possible and self.impossible(settled):
                 return settled
             possible.add(calls)
             return None
@@ -129,7 +121,7 @@ class _Shrinking:
         while kept != before and self.budget.left > 0:
             before = kept
             kept = smallest(kept, attempt, gives_up=self.budget.is_empty)
-            kept = self._without_preconditions(kept, known=known)
+            kept = self._without_preconditions(kept)
         return kept
 
     def _settled(self, kept: list[Kept], whole: list[Kept]) -> list[Kept]:
@@ -145,7 +137,7 @@ class _Shrinking:
                 return kept
             kept = fewer
 
-    def _without_preconditions(self, kept: list[Kept], *, known: bool) -> list[Kept]:
+    def _without_preconditions(self, kept: list[Kept]) -> list[Kept]:
         position = 0
         while position < len(kept):
             item = kept[position]
@@ -157,7 +149,7 @@ class _Shrinking:
                     item, transition=replace(item.transition, preconditions=preconditions, changes=changes)
                 )
                 fewer = [*kept[:position], weaker, *kept[position + 1 :]]
-                if len(kept) > 1 and self.impossible(fewer, known=known):
+                if len(kept) > 1 and self.impossible(fewer):
                     kept, item = fewer, weaker
             position += 1
         return kept

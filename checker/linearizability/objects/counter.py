@@ -35,6 +35,7 @@ Used = tuple[tuple[int, int], ...] | int
 """The timed-out additions that took effect, as (amount, how many); in the second search, only their sum."""
 Configuration = tuple[int, int, Used]
 """The number, a bitset of the open operations that took effect, and the timed-out additions that did."""
+Configurations = dict[Configuration, None]
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,6 +103,8 @@ class _Search:
     """Keeps every configuration that the history so far allows."""
 
     nothing_used: Used = ()
+    beam: int | None = None
+    """The most configurations that it keeps after a return."""
 
     def __init__(self, steps: Sequence[CounterOperation], initial: int, most: int) -> None:
         self.history, self.initial, self.most = steps, initial, most
@@ -125,7 +128,7 @@ class _Search:
         events = [(step.op.call, False, number) for number, step in enumerate(self.history)]
         events += [(step.op.ret, True, number) for number, step in enumerate(self.history) if step.op.ret is not None]
         events.sort()
-        frontier: dict[Configuration, None] = {(self.initial, 0, self.nothing_used): None}
+        frontier: Configurations = {(self.initial, 0, self.nothing_used): None}
         quiet_at = 0
         for position, returns, number in events:
             step = self.history[number]
@@ -142,9 +145,7 @@ class _Search:
                 return Contradiction("no-configuration", tuple(shown))
         return Legal(steps=self.steps)
 
-    def _call(
-        self, number: int, step: CounterOperation, frontier: dict[Configuration, None]
-    ) -> dict[Configuration, None]:
+    def _call(self, number: int, step: CounterOperation, frontier: Configurations) -> Configurations:
         if step.op.ret is None:
             self._time_out(step.amount)
             return frontier
@@ -167,16 +168,14 @@ class _Search:
     def _time_out(self, amount: int) -> None:
         self.timed_out[amount] = self.timed_out.get(amount, 0) + 1
 
-    def _return(
-        self, number: int, step: CounterOperation, frontier: dict[Configuration, None]
-    ) -> dict[Configuration, None]:
+    def _return(self, number: int, step: CounterOperation, frontier: Configurations) -> Configurations:
         """Return the configurations in which the operation took effect, and forget its bit."""
         bit = self.bit_of[number]
-        after: dict[Configuration, None] = {}
+        after: Configurations = {}
         seen = set(frontier)
         waiting = list(reversed(frontier))
         while waiting:
-            if self._is_enough(after):
+            if self.beam is not None and len(after) >= 4 * self.beam:
                 break
             configuration = waiting.pop()
             state, done, used = configuration
@@ -200,15 +199,10 @@ class _Search:
                 del self.adding[step.amount]
         else:
             del self.showing[bit]
-        return self._kept(after)
-
-    def _is_enough(self, after: dict[Configuration, None]) -> bool:
-        """Return whether to stop looking for more configurations after a return."""
-        return False
-
-    def _kept(self, after: dict[Configuration, None]) -> dict[Configuration, None]:
-        """Return the configurations to go on with."""
-        return after
+        if self.beam is None or len(after) <= self.beam:
+            return after
+        self.forgot = True
+        return dict.fromkeys(sorted(after, key=_cost)[: self.beam])
 
     def _answers(self, configuration: Configuration) -> Iterator[Configuration]:
         """Yield the configurations after one more open operation showed the number."""
@@ -329,17 +323,7 @@ def _with(used: tuple[tuple[int, int], ...], more: Sequence[tuple[int, int]]) ->
 class _Quick(_Search):
     """Keeps a few configurations: those that used the fewest timed-out additions."""
 
-    def _is_enough(self, after: dict[Configuration, None]) -> bool:
-        if len(after) < 4 * CONFIGURATIONS:
-            return False
-        self.forgot = True
-        return True
-
-    def _kept(self, after: dict[Configuration, None]) -> dict[Configuration, None]:
-        if len(after) <= CONFIGURATIONS:
-            return after
-        self.forgot = True
-        return dict.fromkeys(sorted(after, key=_cost)[:CONFIGURATIONS])
+    beam = CONFIGURATIONS
 
     def _choices(self, difference: int, done: int, used: Used) -> Iterator[tuple[int, Used]]:
         assert isinstance(used, tuple)

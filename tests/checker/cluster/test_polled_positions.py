@@ -2,8 +2,7 @@
 
 import pytest
 
-from capsize.checker.budget import Budget
-from capsize.checker.cluster.polled_status import PolledState
+from capsize.checker.cluster.polled_status import check_polls
 from capsize.history.columns import History
 
 S = 10**9
@@ -39,7 +38,7 @@ def line(at_s, word, **value):
 def found(*parts):
     events = sorted((each for part in parts for each in part), key=lambda event: event["time_ns"])
     history = History.from_events([{"process": "nemesis", "type": "info", **event} for event in events])
-    verdict = PolledState().check(history, Budget())
+    verdict = check_polls(history)
     assert verdict.valid is (not verdict.anomalies)
     return [anomaly.name for anomaly in verdict.anomalies] + ["note"] * len(verdict.figures.get("notes", ()))
 

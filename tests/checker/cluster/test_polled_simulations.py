@@ -4,8 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from capsize.checker.budget import Budget
-from capsize.checker.cluster.polled_status import PolledState
+from capsize.checker.cluster.polled_status import check_polls
 from capsize.cluster.cluster import Poll
 from capsize.cluster.system import NodeStatus
 from capsize.history.columns import History
@@ -53,7 +52,7 @@ def polled(seed, **fixed):
     (run,) = runs.execute([start_polled])
     faults = [event for event in run.nemesis.log.events if event["f"] != "status"]
     events = sorted([*faults, *lines], key=lambda event: event["time_ns"])
-    verdict = PolledState().check(History.from_events(events), Budget())
+    verdict = check_polls(History.from_events(events))
     assert verdict.figures["polls"] > 10
     return {anomaly.name for anomaly in verdict.anomalies} & ONE_NODE, verdict.figures.get("notes", [])
 

@@ -7,8 +7,7 @@ from typing import Any
 import pytest
 from mentions import mentions_only
 
-from capsize.checker.budget import Budget
-from capsize.checker.cluster.polled_status import PolledState
+from capsize.checker.cluster.polled_status import check_polls
 from capsize.history.columns import History
 from capsize.history.verdict import Axis, Verdict
 from capsize.nemesis.faults import FAULTS
@@ -28,7 +27,7 @@ def judged(*lines: dict[str, Any]) -> Verdict:
             event["value"] = times | line["value"]
             asked[node] = event["value"]["call_ns"]
         events.append(event)
-    return PolledState().check(History.from_events(events), Budget())
+    return check_polls(History.from_events(events))
 
 
 def write(node: str) -> list[dict[str, Any]]:

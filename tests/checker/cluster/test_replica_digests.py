@@ -11,8 +11,7 @@ import pytest
 from mentions import mentions_only
 from virtual_time import VirtualWaiter
 
-from capsize.checker.budget import Budget
-from capsize.checker.cluster.replica_digests import ReplicaDigests, outvoted
+from capsize.checker.cluster.replica_digests import check_replicas, outvoted
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.groups import KnownGroups
 from capsize.history.cluster.timeline import Timeline
@@ -26,7 +25,7 @@ from capsize.run.phases.teardown import compare_replicas
 def judged(**states: tuple[int, object]) -> Verdict:
     value = {"states": {name: list(state) for name, state in states.items()}}
     line = {"index": 0, "time_ns": 1, "process": "nemesis", "type": "info", "f": "replicas", "value": value}
-    return ReplicaDigests().check(History.from_events([line]), Budget())
+    return check_replicas(History.from_events([line]))
 
 
 def test_equal_states_at_the_same_point_are_as_it_should_be() -> None:
@@ -59,11 +58,11 @@ def test_replicas_at_different_points_prove_nothing() -> None:
 def test_digests_that_differed_only_once_give_unknown() -> None:
     value = {"states": {"n1": [7, "a"], "n2": [7, "b"]}, "differed_once": True}
     line = {"time_ns": 1, "process": "nemesis", "type": "info", "f": "replicas", "value": value}
-    assert ReplicaDigests().check(History.from_events([line]), Budget()).valid == "unknown"
+    assert check_replicas(History.from_events([line])).valid == "unknown"
 
 
 def test_without_digests_there_is_nothing_to_say() -> None:
-    verdict = ReplicaDigests().check(History.from_events([]), Budget())
+    verdict = check_replicas(History.from_events([]))
     assert dict(verdict.axes) == {}
 
 
@@ -85,7 +84,7 @@ def ended(*more: Mapping[str, Any], still_s: float = 28.0, answered: bool = True
         line("replicas", told), line("phase", {"phase": "done"}),
     ]  # fmt: skip
     events = [{"index": at, "time_ns": at + 1, **each} for at, each in enumerate(lines)]
-    return ReplicaDigests().check(History.from_events(events), Budget())
+    return check_replicas(History.from_events(events))
 
 
 def test_a_node_that_stays_behind_although_all_is_healed_is_a_finding() -> None:
@@ -248,7 +247,7 @@ def test_equal_replicas_are_asked_twice_and_never_waited_for() -> None:
 
 
 def check_line(**value: Any) -> Verdict:
-    return ReplicaDigests().check(History.from_events([nemesis_lines.line(1, "replicas", **value)]), Budget())
+    return check_replicas(History.from_events([nemesis_lines.line(1, "replicas", **value)]))
 
 
 def test_a_replica_is_stuck_after_five_seconds_without_progress() -> None:

@@ -10,7 +10,6 @@ from typing import Any
 import pytest
 
 from capsize.checker.budget import Budget
-from capsize.checker.explain import NOT_LINEARIZABLE, explain
 from capsize.checker.explain.anomalies import counter_patterns, register_patterns, transition_patterns
 from capsize.checker.explain.anomalies.case import Case, as_they_are
 from capsize.checker.explain.anomalies.phrases import short
@@ -18,7 +17,7 @@ from capsize.checker.explain.context import Context
 from capsize.checker.explain.minimize.ddmin import Item, SearchBudget
 from capsize.checker.explain.minimize.generic import matched, narrowed
 from capsize.checker.explain.minimize.registers import shrunk
-from capsize.checker.explain.proof import PATTERNS
+from capsize.checker.explain.proof import NOT_LINEARIZABLE, PATTERNS
 from capsize.checker.explain.transitions import as_transitions, with_transitions
 from capsize.checker.linearizability import check_linearizable
 from capsize.checker.linearizability.general import decide_general
@@ -28,6 +27,7 @@ from capsize.checker.models.model import typed
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
 from capsize.history.verdict import Anomaly
+from tests.checker.explain.one_anomaly import explain
 from tests.checker.random_histories import DRAW, draw, mutate
 from tests.checker.scripts import history, impossible
 

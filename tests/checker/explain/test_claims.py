@@ -9,7 +9,7 @@ from dataclasses import replace
 import pytest
 
 from capsize.checker.budget import Budget
-from capsize.checker.explain import explained
+from capsize.checker.explain.explanation import explained
 from capsize.checker.linearizability import check_linearizable
 from capsize.checker.linearizability.outcome import Illegal
 from capsize.checker.linearizability.wgl import decide_wgl

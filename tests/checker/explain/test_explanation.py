@@ -10,8 +10,8 @@ import pytest
 from mentions import mentions, mentions_only
 
 from capsize.checker.budget import Budget
-from capsize.checker.explain import explain, explained
 from capsize.checker.explain.context import Context
+from capsize.checker.explain.explanation import explained
 from capsize.checker.explain.minimize.ddmin import SearchBudget
 from capsize.checker.explain.minimize.registers import shrunk
 from capsize.checker.linearizability import check_linearizable
@@ -23,6 +23,7 @@ from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
 from capsize.history.verdict import Anomaly, Axis
 from capsize.trace.events import NodeState, TraceEvent
+from tests.checker.explain.one_anomaly import explain
 from tests.checker.scripts import impossible
 
 CAS = MODELS["cas-register"]()
@@ -259,11 +260,11 @@ def test_the_nodes_own_events_say_where_the_entry_was_and_how_it_went() -> None:
             op(3, "read", None, 30, 31, 17, meta={"term": 5, "log_index": 93, "served_by": "n3"}),
         ]
     )
-    placed = Context.of(history, traces).placed
+    placed = Context.of(history, traces, None, [None]).placed
     assert placed is not None
     assert abs(placed[0] - base) <= placed[1] + MS
     explanation = explain(
-        Anomaly("not-linearizable", (), tuple(history), key=3), history, CAS, Context.of(history, traces)
+        Anomaly("not-linearizable", (), tuple(history), key=3), history, CAS, Context.of(history, traces, None, [None])
     )
     assert explanation.name == "lost-write"
     assert any(mentions(line, "n2 had appended", "entry 93", "term 4", "acknowledged") for line in explanation.because)
@@ -298,7 +299,7 @@ def test_a_node_that_came_back_without_an_entry_is_named_and_one_that_had_cut_it
     ]  # fmt: skip
     meta = {"term": 4, "log_index": 93, "served_by": "n2"}
     history = History.of([op(2, "incr", 5, 20, 22, 5, meta=meta), op(3, "get", None, 30, 31, None)])
-    context = Context.of(history, traces, origin=0)
+    context = Context.of(history, traces, 0, [None])
     explanation = explain(Anomaly("not-linearizable", (), tuple(history), key=3), history, MODELS["kv"](), context)
     assert explanation.name == "stale-read"
     appended, restarted = explanation.because[-2:]

@@ -6,7 +6,6 @@ from typing import Any
 
 from mentions import mentions, mentions_only
 
-from capsize.checker.explain import explain
 from capsize.checker.explain.roles import MARGIN_NS, RoleHistory
 from capsize.checker.linearizability import check_linearizable
 from capsize.checker.models import MODELS
@@ -14,6 +13,7 @@ from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
 from capsize.trace.events import NodeState, TraceEvent
+from tests.checker.explain.one_anomaly import explain
 
 MS = 1_000_000
 BASE = 10**12

@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 from mentions import mentions, mentions_only
 
-from capsize.checker.explain import explained
+from capsize.checker.explain.explanation import explained
 from capsize.checker.explain.linearizations import partial_linearizations
 from capsize.checker.linearizability import check_linearizable
 from capsize.checker.models import MODELS, Inconsistent, Model

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import replace
 from itertools import groupby
 
-from capsize.checker.invariants import RaftInvariants
+from capsize.checker.invariants import check_traces
 from capsize.history.verdict import Verdict
 from capsize.trace.causality import TraceContents
 from capsize.trace.events import NodeState, TraceEvent
@@ -38,7 +38,7 @@ def partial(events: Iterable[TraceEvent], rng: random.Random) -> tuple[list[Trac
 def judged(events: Iterable[TraceEvent], seed: str) -> tuple[str, Verdict]:
     """Return what was done to the traces, drawn from `seed`, and the verdict of Raft's rules on the rest."""
     traces, deeds = partial(events, random.Random(seed))
-    return deeds, RaftInvariants(traces).check()
+    return deeds, check_traces(traces)
 
 
 def without_a_kind(trace: Trace, rng: random.Random) -> tuple[Trace, str]:

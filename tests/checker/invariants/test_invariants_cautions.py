@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from capsize.checker.invariants import InvariantChecker, RaftInvariants
+from capsize.checker.invariants import InvariantChecker, check_traces
 from capsize.trace import replica
 
 from .tracelang import judge, script
@@ -373,13 +373,13 @@ def test_recorded_traces_are_put_in_order_before_they_are_judged() -> None:
     """The follower's file is given first; its receipt still comes after the sending."""
     events = script(COMMIT + "n2 send AER>n1 #a ok idx=1\nn1 recv #a\nn1 commit 1")
     traces = [[event for event in events if event.node == node] for node in ("n2", "n1")]
-    verdict = RaftInvariants(traces).check(None, None)
+    verdict = check_traces(traces)
     assert verdict.valid is True
     assert verdict.figures["judged"]["I16"] == 1
 
 
 def test_nothing_at_all_is_unknown() -> None:
-    assert RaftInvariants([]).check().valid == "unknown"
+    assert check_traces([]).valid == "unknown"
 
 
 @pytest.mark.slow

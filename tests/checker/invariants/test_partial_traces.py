@@ -10,7 +10,7 @@ from mentions import mentions, mentions_only
 from planted import planted
 from simulated import followed, simulated
 
-from capsize.checker.invariants import InvariantChecker, RaftInvariants
+from capsize.checker.invariants import InvariantChecker, check_traces
 from capsize.nemesis.faults.membership import RemoveMember
 from capsize.nemesis.faults.partition import Partition
 from capsize.nemesis.faults.process import Kill
@@ -48,7 +48,7 @@ def test_a_rule_says_on_which_node_it_was_not_judged_and_why() -> None:
     traces = {name: [event for event in events if event.node == name] for name in ("n1", "n2", "n3")}
     traces["n1"] = numbered([event for event in traces["n1"] if event.ev != "persist"])
     del traces["n2"][60]
-    figures = RaftInvariants(traces.values()).check().figures
+    figures = check_traces(traces.values()).figures
     assert mentions(figures["partly_judged"]["I14"]["n1"], "no persist meta")
     assert "n1" not in figures["partly_judged"]["I1"]
     for reasons in figures["partly_judged"].values():
@@ -58,7 +58,7 @@ def test_a_rule_says_on_which_node_it_was_not_judged_and_why() -> None:
 def test_a_server_alone_that_never_tells_of_its_disk_commits_by_rule() -> None:
     events = followed([], Schedule((), 1), nodes=1).recorded
     trace = numbered([event for event in events if event.ev != "persist"])
-    assert RaftInvariants([trace]).check().anomalies == ()
+    assert check_traces([trace]).anomalies == ()
 
 
 def test_a_lease_is_not_judged_if_the_members_are_unknown() -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from capsize.checker.invariants import RaftInvariants
+from capsize.checker.invariants import check_traces
 from capsize.trace.events import TraceEvent
 
 from .tracelang import judge, script
@@ -14,7 +14,7 @@ def broken(text: str, *only: str) -> dict[str, int]:
 
 
 def judged(events: list[TraceEvent]) -> dict[str, int]:
-    figures: dict[str, int] = RaftInvariants([events]).check().figures["broken"]
+    figures: dict[str, int] = check_traces([events]).figures["broken"]
     return figures
 
 

@@ -14,7 +14,6 @@ from typing import Any
 import pytest
 
 from capsize.checker.budget import Budget
-from capsize.checker.explain import explain
 from capsize.checker.linearizability import check_linearizable
 from capsize.checker.linearizability.general import decide_general
 from capsize.checker.linearizability.outcome import Legal
@@ -22,6 +21,7 @@ from capsize.checker.linearizability.wgl import decide_wgl
 from capsize.checker.models import MODELS
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
+from tests.checker.explain.one_anomaly import explain
 
 BUDGET = Budget(steps=100_000)
 NO: Any = object()

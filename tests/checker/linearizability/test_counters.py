@@ -10,7 +10,7 @@ from dataclasses import replace
 import pytest
 
 from capsize.checker.budget import Budget
-from capsize.checker.explain import explained
+from capsize.checker.explain.explanation import explained
 from capsize.checker.linearizability import check_linearizable
 from capsize.checker.linearizability.objects.counter import decide_counter
 from capsize.checker.linearizability.objects.order import Answer, Contradiction

@@ -12,10 +12,10 @@ from capsize.checker.linearizability import Linearizability, check_linearizable
 from capsize.checker.linearizability.jit.compiled import Kernel
 from capsize.checker.linearizability.kernels import frontier
 from capsize.checker.models import CasRegister, Counter, KeyValue, Register
-from capsize.checker.online import PrefixChecker
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value, freeze
 from capsize.history.verdict import Axis
+from tests.checker.eager_prefixes import EagerPrefixes
 from tests.checker.scripts import history
 
 
@@ -115,7 +115,7 @@ def test_the_initial_value_may_be_any() -> None:
 
 
 def test_a_prefix_checker_stops_at_the_first_anomaly() -> None:
-    checker = PrefixChecker(Register(), every=4)
+    checker = EagerPrefixes(Register(), every=4)
     events: list[dict[str, Any]] = []
     for number in range(40):
         asked = {"process": 0, "f": "write" if number % 2 == 0 else "read", "key": None}

@@ -13,17 +13,17 @@ from mentions import mentions
 
 from capsize.api.checking.path_result import analyze_path
 from capsize.checker.budget import Budget
-from capsize.checker.explain import explained
+from capsize.checker.explain.explanation import explained
 from capsize.checker.linearizability import check_linearizable
 from capsize.checker.linearizability.general import decide_general
 from capsize.checker.linearizability.outcome import Legal
 from capsize.checker.models import MODELS, as_delivered
-from capsize.checker.online import PrefixChecker
 from capsize.history.columns import History
 from capsize.history.formats.jsonl import write_jsonl
 from capsize.history.operation import Operation, Outcome, Value
 from capsize.history.verdict import Anomaly
 from capsize.workloads import WORKLOADS
+from tests.checker.eager_prefixes import EagerPrefixes
 from tests.checker.random_containers import MODELS_OF, possible, random_history, well_formed
 
 ALO = {"delivery": "at-least-once"}
@@ -85,7 +85,7 @@ def test_a_run_its_folder_its_file_and_the_early_stop_say_the_same(word: str, tm
         right = possible(word, history)
         seen[right] += 1
         by_run, by_file = (analyze_path(path).verdict for path in (tmp_path, file))
-        checker = PrefixChecker(WORKLOADS[word](7, 4).judges()[0], every=1)
+        checker = EagerPrefixes(WORKLOADS[word](7, 4).judges()[0], every=1)
         for line in file.read_text().splitlines()[1:]:
             checker.event(json.loads(line))
         assert by_run is not None

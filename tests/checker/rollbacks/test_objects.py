@@ -14,10 +14,10 @@ from capsize.checker.budget import Budget
 from capsize.checker.checker import as_checker, checked
 from capsize.checker.linearizability import Linearizability, check_linearizable
 from capsize.checker.models import CasRegister
-from capsize.checker.online import PrefixChecker
 from capsize.checker.workloads.watch import every_change_once
 from capsize.history.columns import History
 from capsize.history.verdict import Verdict
+from tests.checker.eager_prefixes import EagerPrefixes
 from tests.checker.fuzz import ROLLED_BACK, compare
 
 from .notation import events_of, history_of, timed
@@ -116,7 +116,7 @@ def test_a_checker_that_does_not_know_rollbacks_gives_unknown() -> None:
 
 @pytest.mark.parametrize(("words", "stops"), [(f"{OLD} x:1 y:1", False), (f"{OLD} x:1 z=1 z:-", True)])
 def test_during_a_run_only_keys_of_the_new_era_are_checked(words: str, stops: bool) -> None:
-    prefixes = PrefixChecker(CasRegister(), every=1)
+    prefixes = EagerPrefixes(CasRegister(), every=1)
     for event in events_of(words):
         prefixes.event(event)
     assert (prefixes.check_now() is not None, prefixes.undecided) == (stops, 0)

@@ -12,7 +12,7 @@ from spec_steps import LOST, sequence
 
 from capsize.checker.budget import Budget
 from capsize.checker.checker import checked
-from capsize.checker.explain import explained
+from capsize.checker.explain.explanation import explained
 from capsize.checker.linearizability import Linearizability, check_linearizable
 from capsize.checker.models import Inconsistent, Model
 from capsize.checker.models.model import SpecError, TooManyStates, Whole

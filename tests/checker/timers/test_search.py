@@ -154,7 +154,12 @@ def test_watches_that_get_something_are_no_silence():
 )
 def test_a_timer_was_seen_if_an_answer_or_an_event_needs_it(story, cls, figures):
     found = figures_of(searched(story, cls)[0])
-    assert (found.started, found.seen, found.received, found.has_undelivered) == figures
+    assert (
+        len(found.timers),
+        sum(timer.is_seen for timer in found.timers),
+        found.received,
+        found.has_undelivered,
+    ) == figures
 
 
 def test_only_a_valid_check_lacks_timers():
@@ -235,7 +240,7 @@ class Fragile(Lamps):
     ],
 )
 def test_only_the_timers_count_without_which_an_answer_is_impossible(story, cls, seen):
-    assert figures_of(searched(story, cls)[0]).seen == seen
+    assert sum(timer.is_seen for timer in figures_of(searched(story, cls)[0]).timers) == seen
 
 
 @pytest.mark.parametrize(

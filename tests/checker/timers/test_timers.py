@@ -6,15 +6,15 @@ from dataclasses import replace
 import pytest
 from timed_histories import Story
 
-from capsize.checker.explain import explained
+from capsize.checker.explain.explanation import explained
 from capsize.checker.linearizability import check_linearizable
 from capsize.checker.models.model import SpecError
-from capsize.checker.online import PrefixChecker
 from capsize.checker.spec.model import model_of
 from capsize.checker.timers.coverage import lack_of_timers
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.verdict import Axis
 from capsize.spec import Spec, command, query
+from tests.checker.eager_prefixes import EagerPrefixes
 
 
 class Lock(Spec):
@@ -129,7 +129,7 @@ class TestEarly:
 
     def test_a_run_is_not_stopped_for_a_timer_that_a_skip_explains(self):
         def stops(story):
-            checker = PrefixChecker(model_of(Lock)())
+            checker = EagerPrefixes(model_of(Lock)())
             events = list(story.lines)
             for op in story.operations:
                 request = {"process": op.process, "f": op.f, "key": 0, "time_ns": op.call_ns + 10**10}

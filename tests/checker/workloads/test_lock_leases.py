@@ -2,9 +2,9 @@ import pytest
 from nemesis_lines import S, skip
 
 from capsize.checker.budget import Budget
-from capsize.checker.online import PrefixChecker
 from capsize.history.columns import History
 from capsize.workloads.lock import Locks
+from tests.checker.eager_prefixes import EagerPrefixes
 
 CHECKER = Locks(1, 2).judges()[0]
 
@@ -43,7 +43,7 @@ def two_holders(second_token=2, release="ok"):
 def test_only_a_lock_that_is_held_across_a_skip_may_be_lost(events, valid):
     events = sorted(events, key=lambda event: event["time_ns"])
     assert CHECKER.check(History.from_events(events), Budget()).valid is valid
-    during_load = PrefixChecker(CHECKER, budget=Budget(), every=1)
+    during_load = EagerPrefixes(CHECKER, budget=Budget(), every=1)
     for event in events:
         during_load.event(event)
     assert (during_load.check_now() is None) is valid

@@ -3,9 +3,8 @@
 import pytest
 from service_events import S, fault, history_of, line, writes
 
-from capsize.checker.budget import Budget
 from capsize.checker.cluster.durability import Synced, check_durability
-from capsize.checker.cluster.polled_status import PolledState
+from capsize.checker.cluster.polled_status import check_polls
 from capsize.history.cluster.by_group import by_group, focused, with_group_of_key
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.verdict import Anomaly
@@ -27,7 +26,7 @@ def reports(node, group, role, term, start_s):
 
 
 def polled(*parts):
-    return PolledState().check(history_of(LAYOUT, IN_G1, writes(["n1", "n3"], 0, 20), *parts), Budget())
+    return check_polls(history_of(LAYOUT, IN_G1, writes(["n1", "n3"], 0, 20), *parts))
 
 
 def test_two_leaders_of_one_term_are_wrong_only_in_the_same_group():

@@ -328,7 +328,7 @@ def traces(cluster: Cluster) -> dict[str, list[dict[str, Any]]]:
 
 def judged(cluster: Cluster) -> list[str]:
     """Return the rules of Raft that the nodes' traces break."""
-    from capsize.checker.invariants import RaftInvariants
+    from capsize.checker.invariants import check_traces
     from capsize.trace.events import parse_trace
 
     read = []
@@ -337,7 +337,7 @@ def judged(cluster: Cluster) -> list[str]:
         whole = [part.strip(b"\0") for part in data.split(b"\n")]
         lines = [part for part in whole if part.endswith(b"}")]
         read.append(list(parse_trace(lines, name=node.name)))
-    verdict = RaftInvariants(read).check()
+    verdict = check_traces(read)
     return [reason for anomaly in verdict.anomalies for reason in anomaly.because]
 
 
