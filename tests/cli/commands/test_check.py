@@ -88,7 +88,7 @@ def test_the_verdict_is_printed_before_it_is_explained(
         printed.append(capsys.readouterr().out)
         return verdict
 
-    monkeypatch.setattr("capsize.checker.explain.explained", explained)
+    monkeypatch.setattr("capsize.checker.explain.explanation.explained", explained)
     assert check(folder / "bad.edn") == 1
     assert len(printed) == 1
     assert printed[0].startswith("INVALID  ")
