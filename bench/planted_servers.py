@@ -38,7 +38,7 @@ from typing import Any
 from other_load import OtherLoad
 from rediscoveries import ROOT, ask, findings
 
-from capsize.cluster.fetch.packages import once
+from capsize.cluster.fetch.cache import once
 from capsize.cluster.fetch.toolchains import GO_ENVIRONMENT, build_go, go_command
 from capsize.config import DEFAULT_RUNS, RunConfig
 from capsize.errors import AdapterError

@@ -3,13 +3,8 @@
 from __future__ import annotations
 
 from capsize.cluster.client import Client
-from capsize.cluster.fetch.packages import (
-    from_debian,
-    from_place,
-    from_pypi,
-    installed_from_debian,
-    libraries_from_debian,
-)
+from capsize.cluster.fetch.debian import from_debian, installed_from_debian, libraries_from_debian
+from capsize.cluster.fetch.packages import from_place, from_pypi
 from capsize.cluster.fetch.toolchains import from_go, from_maven, from_npm, java_runtime, node_js
 from capsize.cluster.known_bugs import KnownBug
 from capsize.cluster.loading.toml_file import load as from_toml

@@ -13,6 +13,7 @@ import socket
 import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
+from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -61,6 +62,11 @@ def names_of(count: int, first: int = 1) -> list[str]:
     ['n1', 'n2', 'n3']
     """
     return [f"n{number}" for number in range(first, first + count)]
+
+
+def address_text(address: tuple[str, int]) -> str:
+    """Return an address as "host:port"."""
+    return f"{address[0]}:{address[1]}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -148,7 +154,6 @@ class Node:
         self._number = number
         self._assigned_ports: set[int] = set()
         self._why_no_disks = why_no_disks
-        self._boot = ""
 
     def __repr__(self) -> str:
         return f"<node {self.name} at {self.address}>"
@@ -156,7 +161,9 @@ class Node:
     # -- addresses -------------------------------------------------------------------------------------------
     def listen(self, port: str) -> tuple[str, int]:
         """Return the (host, port) on which this node must listen; `port` is any name, e.g. "peer" or "client"."""
-        return self._assign(port)
+        number = self._number(port)
+        self._assigned_ports.add(number)
+        return self.address, number
 
     def reach(self, port: str, *, frm: Node | None = None) -> tuple[str, int]:
         """Return the (host, port) at which node `frm`, or the controller, reaches `port` of this node.
@@ -165,12 +172,7 @@ class Node:
         If the controller has no route to the node, it gets a loopback port of the relay, except while the system's
         `install` or `command` runs: their addresses are for the nodes.
         """
-        return self._assign(port)
-
-    def _assign(self, port: str) -> tuple[str, int]:
-        number = self._number(port)
-        self._assigned_ports.add(number)
-        return self.address, number
+        return self.listen(port)
 
     @property
     def assigned_ports(self) -> frozenset[int]:
@@ -307,22 +309,14 @@ class Node:
 
     def _clock_ahead(self) -> float:
         """Estimate how many nanoseconds its clock is ahead of the controller's, from the fastest of five requests."""
-        best: tuple[float, float] | None = None
-        for _ in range(5):
-            sent = time.monotonic_ns()
-            node_ns = self.agent.ping()
-            received = time.monotonic_ns()
-            if best is None or received - sent < best[0]:
-                best = received - sent, node_ns - (sent + received) / 2
-        assert best is not None
-        return best[1]
+        samples = [(time.monotonic_ns(), self.agent.ping(), time.monotonic_ns()) for _ in range(5)]
+        sent_ns, node_ns, received_ns = min(samples, key=lambda sample: sample[2] - sample[0])
+        return node_ns - (sent_ns + received_ns) / 2
 
-    @property
+    @cached_property
     def boot(self) -> str:
         """Identifies the running kernel of this node."""
-        if not self._boot:
-            self._boot = self.agent.hello()
-        return self._boot
+        return self.agent.hello()
 
     def shut_clients_out(self, shut: bool, peers: Sequence[Node]) -> None:
         """Drop packets to the system on this node from everyone except `peers`; `shut` False undoes it.
@@ -407,10 +401,9 @@ class Node:
 
         If it is missing there, upload it from this machine, if it fits the node's processor and C library.
         """
-        missing = self.agent.clock.missing_library()
-        if missing is None:
+        path = self.agent.clock.missing_library()
+        if path is None:
             return ""
-        path, _ = missing
         advice = "(Debian: apt-get install libfaketime)"
         libraries = sorted(Path("/").glob(f"{LIBRARIES[1:]}/libfaketimeMT.so.1"))
         if not libraries:
@@ -437,16 +430,12 @@ class Node:
     def heal_outside(self) -> None:
         """Undo the faults that the backend has injected without the agent."""
 
-    def heal(self) -> Sequence[str]:
-        """Undo every fault on this node; return one sentence for each that could not be undone.
-
-        After a dead disk was mounted again, the system is not running, because the disk's end killed it.
-        """
-        return tuple(heal_all([self]))
-
 
 def heal_all(nodes: Sequence[Node]) -> list[str]:
-    """Undo every fault on all nodes in parallel; return one sentence for each that could not be undone."""
+    """Undo every fault on all nodes in parallel; return one sentence for each that could not be undone.
+
+    After a dead disk was mounted again, the system is not running, because the disk's end killed it.
+    """
     answers = [(node, begin(node.agent.heal)) for node in nodes]
     problems: list[str] = []
     for node, answer in answers:

@@ -4,9 +4,11 @@
 
 from __future__ import annotations
 
+import contextlib
 import ctypes
 import os
 import subprocess
+from collections.abc import Generator
 from typing import Any
 
 CLONE_NEWNS = 0x00020000
@@ -22,6 +24,9 @@ TOOLS_ENV = {
     TOOL_MARK: "1",
 }
 """The environment in which the agent runs programs of the host, such as iptables."""
+
+
+_LIBRARY = ctypes.CDLL(None, use_errno=True)
 
 
 class RequestError(Exception):
@@ -44,12 +49,23 @@ def run(argv: list[str], timeout_s: float = 10.0, feed: str = "") -> str:
     return done.stdout.decode(errors="replace")
 
 
-def libc(name: str, *args: Any) -> None:
+def libc(name: str, *args: Any) -> int:
     """Call a function of the C library; a negative result raises OSError."""
-    library = ctypes.CDLL(None, use_errno=True)
-    if getattr(library, name)(*args) < 0:
+    result: int = getattr(_LIBRARY, name)(*args)
+    if result < 0:
         number = ctypes.get_errno()
         raise OSError(number, f"{name}: {os.strerror(number)}")
+    return result
+
+
+@contextlib.contextmanager
+def opened(path: str, flags: int, mode: int = 0o777) -> Generator[int]:
+    """Provide a descriptor of a file, folder or device."""
+    handle = os.open(path, flags, mode)
+    try:
+        yield handle
+    finally:
+        os.close(handle)
 
 
 def use_private_mounts() -> None:

@@ -1,14 +1,14 @@
 """CPU and memory pressure: the agent's control group."""
-# ruff: noqa: PTH103, PTH106, PTH110, PTH112, PTH118, PTH123 (paths are strings here)
+# ruff: noqa: PTH103, PTH106, PTH110, PTH112, PTH118 (paths are strings here)
 
 from __future__ import annotations
 
 import contextlib
 import os
 import sys
-import time
 
 from capsize.cluster.agent.host import RequestError, read_text, run, write_text
+from capsize.cluster.agent.polling import attempts
 from capsize.cluster.agent.process import Process
 from capsize.cluster.agent.protocol import request
 from capsize.cluster.agent.results import Limits
@@ -53,8 +53,7 @@ class ControlGroup:
     def create(self) -> None:
         try:
             if self.version_2():
-                with open(os.path.join(self.ROOT, "cgroup.subtree_control"), "w") as file:
-                    file.write("+cpu +memory")
+                write_text(os.path.join(self.ROOT, "cgroup.subtree_control"), "+cpu +memory")
             for controller in ("cpu", "memory"):
                 group = os.path.join(self.folder(controller), self.name)
                 os.makedirs(group, exist_ok=True)
@@ -102,24 +101,18 @@ class ControlGroup:
             if self.version_2():
                 quota, period = read_text(os.path.join(cpu, "cpu.max")).split()
                 limit = read_text(os.path.join(memory, "memory.max"))
-                used, cache = read_text(os.path.join(memory, "memory.current")), ("active_file", "inactive_file")
+                used, prefix = read_text(os.path.join(memory, "memory.current")), ""
             else:
                 quota = read_text(os.path.join(cpu, "cpu.cfs_quota_us"))
                 period = read_text(os.path.join(cpu, "cpu.cfs_period_us"))
                 limit = read_text(os.path.join(memory, "memory.limit_in_bytes"))
-                used, cache = (
-                    read_text(os.path.join(memory, "memory.usage_in_bytes")),
-                    (
-                        "total_active_file",
-                        "total_inactive_file",
-                    ),
-                )
+                used, prefix = read_text(os.path.join(memory, "memory.usage_in_bytes")), "total_"
             stat = dict(line.split() for line in read_text(os.path.join(memory, "memory.stat")).splitlines())
         except (OSError, ValueError) as error:
             raise RequestError(f"cannot read the limits of this node: {error}") from None
         any_cpu = quota in ("max", "-1")
         any_memory = limit == "max" or int(limit) >= UNLIMITED_BYTES
-        used_bytes = int(used) - sum(int(stat.get(name, 0)) for name in cache)
+        used_bytes = int(used) - sum(int(stat.get(prefix + name, 0)) for name in ("active_file", "inactive_file"))
         return Limits(None if any_cpu else int(quota) / int(period), None if any_memory else int(limit), used_bytes)
 
     @request(within_s=40.0)
@@ -150,12 +143,9 @@ class ControlGroup:
     def remove(self) -> None:
         """Remove our group, after a short wait for its processes to end."""
         for group in set(self.groups.values()):
-            for attempt in range(50):
-                try:
+            for _ in attempts(1.0, 0.02):
+                with contextlib.suppress(OSError):
                     os.rmdir(group)
+                if not os.path.exists(group):
                     break
-                except FileNotFoundError:
-                    break
-                except OSError:
-                    time.sleep(0.02 if attempt else 0.0)
         self.groups.clear()

@@ -1,4 +1,4 @@
-"""The TCP sockets that listen on this host, and the processes that hold them. Without /proc, none are known."""
+"""The TCP sockets of this host, and the processes that hold them. Without /proc, none are known."""
 # ruff: noqa: PTH123 (paths are strings here)
 
 from __future__ import annotations
@@ -6,11 +6,13 @@ from __future__ import annotations
 import contextlib
 import socket
 import struct
+from collections.abc import Iterator
+from itertools import takewhile
 
 from capsize.cluster.agent.process_table import open_paths
 from capsize.cluster.agent.results import Listener
 
-LISTEN = "0A"
+ESTABLISHED, LISTEN = "01", "0A"
 TABLES = {"/proc/net/tcp": socket.AF_INET, "/proc/net/tcp6": socket.AF_INET6}
 
 
@@ -18,16 +20,37 @@ def all_listeners() -> list[Listener]:
     """Return the listening sockets of this network namespace."""
     listeners: list[Listener] = []
     for path, family in TABLES.items():
-        with contextlib.suppress(OSError), open(path) as table:
-            table.readline()
-            for fields in map(str.split, table):
-                if fields[3] != LISTEN:  # Linux lists them first, and there may be many thousands of connections
-                    break
-                digits, port = fields[1].split(":")
-                packed = b"".join(struct.pack("=I", int(digits[at : at + 8], 16)) for at in range(0, len(digits), 8))
-                host = socket.inet_ntop(family, packed).replace("::ffff:", "")
-                listeners.append(Listener(host, int(port, 16), int(fields[9])))
+        # Linux lists them first, and there may be many thousands of connections.
+        for fields in takewhile(lambda fields: fields[3] == LISTEN, _rows(path)):
+            listeners.append(Listener(*_address(fields[1], family), int(fields[9])))
     return listeners
+
+
+def connections() -> list[tuple[str, int, int]]:
+    """Return the peer, its port and our port for each established connection."""
+    return [
+        (*_address(fields[2], family), _address(fields[1], family)[1])
+        for path, family in TABLES.items()
+        for fields in _rows(path)
+        if fields[3] == ESTABLISHED
+    ]
+
+
+def _rows(path: str) -> Iterator[list[str]]:
+    with contextlib.suppress(OSError), open(path) as table:  # a kernel may lack IPv6
+        table.readline()
+        yield from map(str.split, table)
+
+
+def _address(text: str, family: int) -> tuple[str, int]:
+    """Parse an address of a table. A dual-stack socket's IPv4 address is returned as such.
+
+    >>> _address("030011AC:A1B2", socket.AF_INET), _address("0000000000000000FFFF0000030011AC:094C", socket.AF_INET6)
+    (('172.17.0.3', 41394), ('172.17.0.3', 2380))
+    """
+    digits, port = text.split(":")
+    packed = b"".join(struct.pack("=I", int(digits[at : at + 8], 16)) for at in range(0, len(digits), 8))
+    return socket.inet_ntop(family, packed).replace("::ffff:", ""), int(port, 16)
 
 
 def held_by(pids: list[int], listeners: list[Listener]) -> list[Listener]:

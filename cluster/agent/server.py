@@ -170,19 +170,14 @@ def attach(root: str) -> None:
             sys.exit(f"the agent has ended: {error}")
 
         def forward_stdin() -> None:
-            while True:
-                data = os.read(0, 1 << 20)
-                if not data:
-                    agent.shutdown(socket.SHUT_WR)
-                    return
+            while data := os.read(0, 1 << 20):
                 agent.sendall(data)
+            agent.shutdown(socket.SHUT_WR)
 
         threading.Thread(target=forward_stdin, daemon=True).start()
-        while True:
-            data = agent.recv(1 << 20)
-            if not data:
-                os._exit(0)
+        while data := agent.recv(1 << 20):
             os.write(1, data)
+        os._exit(0)
 
 
 def main() -> None:

@@ -6,7 +6,7 @@
 On such a host it touches only runs over ssh: those with a folder that contains our agent. Unless forced, it spares a
 run whose agent is alive: every live run has one, and an agent that loses its controller cleans up by itself.
 """
-# ruff: noqa: PTH106, PTH110, PTH112, PTH119, PTH123, PTH207, PTH208 (paths are strings here)
+# ruff: noqa: PTH106, PTH110, PTH112, PTH119, PTH123, PTH207 (paths are strings here)
 
 from __future__ import annotations
 
@@ -21,16 +21,17 @@ import signal
 import struct
 import subprocess
 import sys
-import time
 import zipfile
 from typing import Any
 
-from capsize.cluster.agent.disks.ext4 import FITHAW, LOOP_CLR_FD, LOOP_GET_STATUS64, LOOP_INFO, LOOP_MARK
-from capsize.cluster.agent.host import RequestError, libc, run, use_private_mounts
+from capsize.cluster.agent.disks.ext4 import FITHAW, LOOP_CLR_FD, LOOP_GET_STATUS64, LOOP_INFO, LOOP_MARK, make_node
+from capsize.cluster.agent.host import RequestError, libc, opened, read_text, run, use_private_mounts
 from capsize.cluster.agent.launch import command
 from capsize.cluster.agent.links.firewall import chain_of
-from capsize.cluster.agent.process_table import runs
+from capsize.cluster.agent.polling import wait_until
+from capsize.cluster.agent.process_table import environment_of, process_inodes, runs
 
+DETACHED_WITHIN_S = 15.0
 IMAGE = re.compile(r"^capsize-(?P<label>.+)-n\d+\.img( \(deleted\))?$")
 ROOTS = ("/var/tmp/capsize-*-n*", "/tmp/capsize-*-n*")
 ROOT = re.compile(r"^(?:/var)?/tmp/capsize-(?P<label>.+)-n\d+$")
@@ -47,8 +48,8 @@ def loops() -> list[tuple[str, str]]:
     devices: list[tuple[str, str]] = []
     for backing in sorted(glob.glob("/sys/block/loop*/loop/backing_file")) if os.geteuid() == 0 else []:
         device = f"/dev/{backing.split('/')[3]}"
-        with contextlib.suppress(OSError), open(backing) as file:
-            match = IMAGE.match(os.path.basename(file.read().strip()))
+        with contextlib.suppress(OSError):
+            match = IMAGE.match(os.path.basename(read_text(backing)))
             if match and marked(device):
                 devices.append((device, match["label"]))
     return devices
@@ -56,23 +57,20 @@ def loops() -> list[tuple[str, str]]:
 
 def marked(device: str) -> bool:
     """Return whether a loop device is one of ours."""
+    info = bytearray(struct.calcsize(LOOP_INFO))
     make_node(device)
-    handle = os.open(device, os.O_RDONLY)
-    try:
-        info = bytearray(struct.calcsize(LOOP_INFO))
+    with opened(device, os.O_RDONLY) as handle:
         fcntl.ioctl(handle, LOOP_GET_STATUS64, info)
-    finally:
-        os.close(handle)
     return bytes(struct.unpack(LOOP_INFO, info)[9]).startswith(LOOP_MARK)
 
 
 def holds(device: str, image: str) -> bool:
     """Return whether a loop device still has the file of that name behind it."""
     try:
-        with open(f"/sys/block/{os.path.basename(device)}/loop/backing_file") as file:
-            return os.path.basename(file.read().strip()).partition(" ")[0] == os.path.basename(image)
+        backing = read_text(f"/sys/block/{os.path.basename(device)}/loop/backing_file")
     except OSError:
         return False
+    return os.path.basename(backing).partition(" ")[0] == os.path.basename(image)
 
 
 def thaw(device: str) -> bool:
@@ -100,32 +98,17 @@ def thaw_here(device: str) -> bool:
     return True
 
 
-def make_node(device: str) -> None:
-    """Create the device file if it exists only inside a container."""
-    if not os.path.exists(device):
-        os.mknod(device, 0o660 | 0o060000, os.makedev(7, int(device[len("/dev/loop") :])))
-
-
-def detach(device: str, wait_s: float = 15.0) -> bool:
+def detach(device: str) -> bool:
     """Free a loop device that is no longer mounted; return whether it is free.
 
     The kernel frees our devices after their last use. That can take a while after the last process ended: it first
     writes the rest of the file system to a disk that may be busy.
     """
     backing = f"/sys/block/{os.path.basename(device)}/loop/backing_file"
-    deadline = time.monotonic() + wait_s
-    while os.path.exists(backing) and time.monotonic() < deadline:
-        time.sleep(0.05)
-    if not os.path.exists(backing) or os.geteuid() != 0:
-        return not os.path.exists(backing)
-    make_node(device)
-    handle = os.open(device, os.O_RDWR)
-    try:
-        fcntl.ioctl(handle, LOOP_CLR_FD)
-    except OSError:
-        return False
-    finally:
-        os.close(handle)
+    if not wait_until(lambda: not os.path.exists(backing), DETACHED_WITHIN_S) and os.geteuid() == 0:
+        make_node(device)
+        with opened(device, os.O_RDWR) as handle, contextlib.suppress(OSError):
+            fcntl.ioctl(handle, LOOP_CLR_FD)
     return not os.path.exists(backing)
 
 
@@ -136,7 +119,7 @@ class HostSweep:
     def __init__(self, labels: list[str] | None, force: bool) -> None:
         self.removed: list[str] = []
         self.stuck: list[str] = []
-        self.programs = dict(programs())
+        self.programs = programs()
         roots = sorted(root for pattern in ROOTS for root in glob.glob(pattern))
         self.roots = {root: str(label_of(root)) for root in roots if has_agent(root)}
         running = {str(label_of(root)) for root, module in self.programs.values() if module == "agent.server"}
@@ -166,14 +149,13 @@ class HostSweep:
 
     def end_processes(self) -> None:
         """Kill our own programs, and every process whose environment has the label of a run."""
-        processes = [(pid, str(label_of(root))) for pid, (root, _) in self.programs.items()] + labelled()
+        processes = [(pid, str(label_of(root))) for pid, (root, _) in self.programs.items()]
+        processes += [(pid, label) for pid in process_inodes() if (label := environment_of(pid).get("CAPSIZE_RUN"))]
         doomed = {pid: label for pid, label in processes if label in self.doomed and pid != os.getpid() and runs(pid)}
         for pid in doomed:
             with contextlib.suppress(OSError):
                 os.kill(pid, signal.SIGKILL)
-        deadline = time.monotonic() + 5.0
-        while time.monotonic() < deadline and any(runs(pid) for pid in doomed):
-            time.sleep(0.02)
+        wait_until(lambda: not any(map(runs, doomed)), 5.0, 0.02)
         for pid, label in sorted(doomed.items()):
             self.report(f"process {pid} of run {label}", gone=not runs(pid))
 
@@ -222,36 +204,19 @@ def label_of(root: str) -> str | None:
     return match["label"] if match else None
 
 
-def programs() -> list[tuple[int, tuple[str, str]]]:
-    """Return (pid, (folder, module)) of the running capsize programs of all nodes on this host."""
-    running: list[tuple[int, tuple[str, str]]] = []
-    for entry in os.listdir("/proc"):
-        if not entry.isdigit() or not runs(int(entry)):
-            continue
-        with contextlib.suppress(OSError), open(f"/proc/{entry}/cmdline", "rb") as file:
+def programs() -> dict[int, tuple[str, str]]:
+    """Return pid -> (folder, module) of the running capsize programs of all nodes on this host."""
+    running: dict[int, tuple[str, str]] = {}
+    for pid in filter(runs, process_inodes()):
+        with contextlib.suppress(OSError), open(f"/proc/{pid}/cmdline", "rb") as file:
             arguments = file.read().decode(errors="replace").split("\0")
             if "--attach" in arguments:  # only forwards a connection, and ends with it
                 continue
             if "python" not in os.path.basename(arguments[0]):  # such as an editor with this text
                 continue
-            for argument in arguments[:4]:
-                match = PROGRAM.search(argument + " ")
-                if match:
-                    running.append((int(entry), (match["root"], match["module"])))
-                    break
+            if match := next(filter(None, (PROGRAM.search(f"{argument} ") for argument in arguments[:4])), None):
+                running[pid] = match["root"], match["module"]
     return running
-
-
-def labelled() -> list[tuple[int, str]]:
-    """Return (pid, label) of the processes whose environment has the label of a run."""
-    processes: list[tuple[int, str]] = []
-    for entry in os.listdir("/proc"):
-        if entry.isdigit():
-            with contextlib.suppress(OSError), open(f"/proc/{entry}/environ", "rb") as file:
-                for variable in file.read().split(b"\0"):
-                    if variable.startswith(b"CAPSIZE_RUN="):
-                        processes.append((int(entry), variable.partition(b"=")[2].decode(errors="replace")))
-    return processes
 
 
 def main() -> None:

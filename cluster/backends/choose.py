@@ -6,10 +6,10 @@ import os
 from collections.abc import Mapping
 from contextlib import closing, suppress
 from pathlib import Path
-from typing import Any
 
 from capsize.cluster.backends.backend import CAPABILITIES, Backend
 from capsize.cluster.backends.local import LocalBackend
+from capsize.cluster.backends.nodes_file import read_nodes_file
 from capsize.cluster.system import System
 from capsize.config import BACKENDS, RunConfig, Ssh
 from capsize.errors import BackendError, UsageError, no_such
@@ -21,7 +21,7 @@ LOCAL = "local: processes on this machine"
 
 def backend_for_run(config: RunConfig, label: str) -> tuple[Backend, str]:
     """Return the backend for a run's configuration and the reason for this choice, as `choose_backend` does."""
-    return choose_backend(config.backend, label, disk=config.disk, **ssh_options(config.ssh))
+    return choose_backend(config.backend, label, disk=config.disk, ssh=config.ssh)
 
 
 def backend_for(system: System, name: str) -> str:
@@ -31,35 +31,25 @@ def backend_for(system: System, name: str) -> str:
     return system.only_on or name
 
 
-def ssh_options(ssh: Ssh) -> dict[str, Any]:
-    """Return the arguments of `choose_backend` about ssh hosts; empty without a nodes file."""
-    if not ssh.nodes_file:
-        return {}
-    return {
-        "nodes_file": Path(ssh.nodes_file).expanduser(),
-        "user": ssh.user or None,
-        "port": ssh.port,
-        "key": Path(ssh.key).expanduser() if ssh.key else None,
-        "known_hosts": Path(ssh.known_hosts).expanduser() if ssh.known_hosts else None,
-        "strict": not ssh.any_host_key,
-        "sudo": ssh.sudo,
-    }
-
-
-def choose_backend(
-    name: str, label: str, *, disk: str = "auto", nodes_file: Path | None = None, **way: Any
-) -> tuple[Backend, str]:
+def choose_backend(name: str, label: str, *, disk: str = "auto", ssh: Ssh | None = None) -> tuple[Backend, str]:
     """Return the backend for the run `label`, and one sentence with the reason.
 
-    "auto" means ssh if there is a `nodes_file`, else docker if an engine answers, else local. It also means local
-    once this process has failed to build the node image.
-    `way` has the ssh settings `user`, `port`, `key`, `known_hosts`, `strict` (refuse unknown host keys) and `sudo`.
+    "auto" means ssh if `ssh` has a nodes file, else docker if an engine answers, else local. It also means local once
+    this process has failed to build the node image.
     Raises UsageError for an unknown name, BackendError if the named backend does not work here.
     """
     if name not in BACKENDS:
         raise no_such("backend", name, BACKENDS, flag="--backend")
-    if name == "ssh" or (name == "auto" and nodes_file is not None):
-        return _ssh(label, disk, nodes_file, way)
+    if name in ("ssh", "auto") and ssh is not None and ssh.nodes_file:
+        from capsize.cluster.backends.ssh import SshBackend
+        from capsize.cluster.backends.ssh_connection import Connector
+
+        nodes_file = Path(ssh.nodes_file).expanduser()
+        hosts = read_nodes_file(nodes_file)
+        backend = SshBackend(label, hosts=hosts, way=Connector.of(ssh), disk=disk)
+        return backend, f"ssh: {nodes_file} lists {len(hosts)} hosts"
+    if name == "ssh":
+        raise UsageError("--backend ssh: --nodes-file is missing; it lists the hosts, one [user@]host[:port] per line")
     if name == "local":
         return LocalBackend(label, disk=disk), LOCAL
     # Imported here, because it takes a quarter of a second, which a local run need not wait for.
@@ -135,13 +125,3 @@ def missing_here(name: str | None = None) -> Mapping[str, Mapping[str, str]]:
         missing["local"] = LocalBackend("capsize-asks").missing
     missing["ssh"] = {}
     return missing if name is None else {name: missing[name]}
-
-
-def _ssh(label: str, disk: str, nodes_file: Path | None, way: Mapping[str, Any]) -> tuple[Backend, str]:
-    from capsize.cluster.backends.nodes_file import read_nodes_file
-    from capsize.cluster.backends.ssh import SshBackend
-
-    if nodes_file is None:
-        raise UsageError("--backend ssh: --nodes-file is missing; it lists the hosts, one [user@]host[:port] per line")
-    hosts = read_nodes_file(nodes_file)
-    return SshBackend(label, hosts=hosts, disk=disk, **way), f"ssh: {nodes_file} lists {len(hosts)} hosts"

@@ -17,7 +17,6 @@ import logging
 import os
 import shlex
 import shutil
-import time
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence, Set
 from concurrent.futures import Future, ThreadPoolExecutor, wait
@@ -28,6 +27,7 @@ from typing import Any
 import psutil
 
 from capsize.cluster.agent.clocks.faketime import remove_shared_clock
+from capsize.cluster.agent.polling import attempts
 from capsize.cluster.agent.process_table import runs
 from capsize.cluster.agent.sweep import detach, holds, loops, remove_groups, remove_root, thaw
 from capsize.cluster.backends.engine_sockets import engine_sockets
@@ -160,10 +160,9 @@ class Sweep:
             names = {process: name for process in doomed if (name := _kill(process)) is not None}
             if not names:
                 break
-            deadline = time.monotonic() + ENDED_WITHIN_S
-            while (alive := [it for it in names if it.is_running() and runs(it.pid)]) and time.monotonic() < deadline:
-                time.sleep(0.01)
-            left = {process: doomed[process] for process in alive}
+            for _ in attempts(ENDED_WITHIN_S, 0.01):
+                if not (left := {each: doomed[each] for each in names if each.is_running() and runs(each.pid)}):
+                    break
             for process in names.keys() - left.keys():
                 remove_shared_clock(process.pid)
                 self._note(f"process {process.pid} ({names[process]})", doomed[process], "")

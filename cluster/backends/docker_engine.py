@@ -22,6 +22,7 @@ from typing import Any
 from capsize.cluster.agent.archive import ARCHIVE, agent_archive
 from capsize.cluster.backends.docker_context import context_address
 from capsize.cluster.backends.engine_sockets import engine_sockets
+from capsize.cluster.containers.archives import archive_of
 from capsize.cluster.fetch.announce import announced
 from capsize.cluster.fetch.downloads import MIRROR, makers_are_off
 from capsize.errors import BackendError
@@ -103,11 +104,8 @@ def engine_answers(timeout_s: int = 3) -> tuple[bool, str]:
         client = connect(timeout_s)
     except BackendError as error:
         return False, str(error)
-    try:
-        version = client.version()
-    finally:
-        client.close()
-    return True, f"engine {version['Version']} answers"
+    with contextlib.closing(client):
+        return True, f"engine {client.version()['Version']} answers"
 
 
 def explanation(error: docker.errors.APIError) -> str:
@@ -159,20 +157,11 @@ def node_image(client: DockerClient, base: str = BASE) -> str:
 
 def _built_image(client: DockerClient, base: str) -> str:
     tag, files = _image_of(base)
-    try:
+    with contextlib.suppress(docker.errors.ImageNotFound):
         client.images.get(tag)
         return tag
-    except docker.errors.ImageNotFound:
-        pass
     _pull_if_missing(client, base)
-    context = io.BytesIO()
-    with tarfile.open(fileobj=context, mode="w") as tar:
-        for name, data in files.items():
-            member = tarfile.TarInfo(name)
-            member.size = len(data)
-            tar.addfile(member, io.BytesIO(data))
-    context.seek(0)
-    proxies = {name: os.environ[name] for name in ("http_proxy", "https_proxy", "no_proxy") if os.environ.get(name)}
+    context = io.BytesIO(archive_of((tarfile.TarInfo(name), data) for name, data in files.items()))
     _send_no_credentials_with_builds(client)
     try:
         with announced("building the Docker image of the nodes, this time only"):
@@ -182,7 +171,7 @@ def _built_image(client: DockerClient, base: str) -> str:
                 tag=tag,
                 rm=True,
                 forcerm=True,
-                buildargs={"BASE": base, **proxies},
+                buildargs={"BASE": base, **web_proxies()},
                 labels={IMAGE_LABEL: "node", BASE_LABEL: base},
             )
     except docker.errors.BuildError as error:
@@ -190,6 +179,11 @@ def _built_image(client: DockerClient, base: str) -> str:
     except docker.errors.APIError as error:
         raise BackendError(f"{NO_IMAGE}: {explanation(error)}") from None
     return tag
+
+
+def web_proxies() -> dict[str, str]:
+    """Return the variables that a container needs to download through this machine's web proxy."""
+    return {name: os.environ[name] for name in ("http_proxy", "https_proxy", "no_proxy") if os.environ.get(name)}
 
 
 def _send_no_credentials_with_builds(client: DockerClient) -> None:

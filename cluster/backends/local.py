@@ -179,9 +179,8 @@ class LocalBackend(Backend):
     def create(self, count: int, first: int = 1) -> Sequence[Node]:
         self._manifest = RunManifest.open(self.label)
         try:
-            self._work = Path(tempfile.mkdtemp(prefix=f"capsize-{self.label}-"))
-            self._manifest.record("folder", path=str(self._work))
-            self._sockets = self._folder_for_sockets()
+            self._work = self._new_folder()
+            self._sockets = self._folder_for_sockets(self._work, self._manifest)
             self._proxy = self._spawn(
                 "proxy", [sys.executable, "-m", "capsize.cluster.network.proxy", HOST], PYTHONPATH=_python_path()
             )
@@ -195,18 +194,19 @@ class LocalBackend(Backend):
             raise
         return self.nodes
 
-    def _folder_for_sockets(self) -> Path:
-        """Return the run's folder, or a new one if its path is too long for Unix sockets."""
-        assert self._work is not None
-        assert self._manifest is not None
-        if _has_room(self._work):
-            return self._work
-        for parent in (Path("/tmp"), Path("/var/tmp"), self._manifest.path.parent):
-            if os.access(parent, os.W_OK | os.X_OK) and _has_room(parent / self._work.name):
-                folder = Path(tempfile.mkdtemp(prefix=f"capsize-{self.label}-", dir=parent))
-                self._manifest.record("folder", path=str(folder))
-                return folder
-        raise BackendError(f"local: the path {self._work.parent} is too long for Unix sockets; set a shorter TMPDIR")
+    def _new_folder(self, parent: Path | None = None) -> Path:
+        folder = tempfile.mkdtemp(prefix=f"capsize-{self.label}-", dir=parent)
+        self._record("folder", path=folder)
+        return Path(folder)
+
+    def _folder_for_sockets(self, work: Path, manifest: RunManifest) -> Path:
+        """Return the run's folder `work`, or a new one if its path is too long for Unix sockets."""
+        if _has_room(work):
+            return work
+        for parent in (Path("/tmp"), Path("/var/tmp"), manifest.folder):
+            if os.access(parent, os.W_OK | os.X_OK) and _has_room(parent / work.name):
+                return self._new_folder(parent)
+        raise BackendError(f"local: the path {work.parent} is too long for Unix sockets; set a shorter TMPDIR")
 
     def _host(self, name: str) -> LocalNode:
         assert self._work is not None
@@ -394,8 +394,6 @@ def _lines(pipe: IO[bytes]) -> Iterator[bytes]:
 
 
 def _crash_output(child: subprocess.Popen[bytes], log: Path) -> str:
-    try:
-        lines = log.read_text(errors="replace").strip().splitlines()[-1:]
-    except OSError:
-        lines = []
-    return lines[0] if lines else f"exit code {child.poll()}"
+    with contextlib.suppress(OSError, IndexError):
+        return log.read_text(errors="replace").strip().splitlines()[-1]
+    return f"exit code {child.poll()}"

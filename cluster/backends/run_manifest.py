@@ -136,10 +136,8 @@ def _hidden(pid: int) -> bool:
     """Return whether a process exists that /proc hides, because it belongs to another user (hidepid)."""
     try:
         os.kill(pid, 0)
-    except PermissionError:
-        return True
-    except OSError:
-        return False
+    except OSError as error:
+        return isinstance(error, PermissionError)
     return False
 
 
@@ -183,8 +181,7 @@ class RunManifest:
 
     def record_process(self, pid: int) -> None:
         """Write down a process by pid and start time."""
-        process = stat_of(pid)
-        self.record("process", pid=pid, start=process.start if process else "")
+        self.record("process", pid=pid, start=ProcessIdentity.of(pid).start)
 
     def all(self, kind: str) -> list[dict[str, Any]]:
         """Return the things of one kind, in the order of their creation."""
@@ -221,10 +218,8 @@ def temporary_folder(purpose: str, parent: Path | None = None) -> Generator[Path
 def run_manifests() -> list[RunManifest]:
     """Return all readable manifests of this user on this machine."""
     manifests: list[RunManifest] = []
-    folders = [folder for folder in dict.fromkeys(_manifest_folders()) if ours_alone(folder)]
-    for path in [path for folder in folders for path in sorted(folder.glob("*.json"))]:
-        try:
-            manifests.append(RunManifest.load(path))
-        except (OSError, ValueError, KeyError, TypeError):
-            continue
+    for folder in filter(ours_alone, dict.fromkeys(_manifest_folders())):
+        for path in sorted(folder.glob("*.json")):
+            with contextlib.suppress(OSError, ValueError, KeyError, TypeError):
+                manifests.append(RunManifest.load(path))
     return manifests

@@ -17,7 +17,6 @@ from collections import deque
 from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import cached_property, partial
-from pathlib import Path
 
 import paramiko
 
@@ -60,22 +59,10 @@ class SshBackend(Backend):
 
     name = "ssh"
 
-    def __init__(
-        self,
-        label: str,
-        *,
-        hosts: Sequence[Host],
-        user: str | None = None,
-        port: int = 22,
-        key: Path | None = None,
-        known_hosts: Path | None = None,
-        strict: bool = True,
-        sudo: bool = False,
-        disk: str = "auto",
-    ) -> None:
+    def __init__(self, label: str, *, hosts: Sequence[Host], way: Connector, disk: str = "auto") -> None:
         super().__init__(label, disk)
         self.hosts = tuple(hosts)
-        self.way = Connector(user, port, key, known_hosts, strict, sudo)
+        self.way = way
         self.miss("disks were switched off" if disk == "plain" else "", "disks", "power", "fuse")
         self._clients: dict[str, paramiko.SSHClient] = {}
         self._lost: list[str] = []
@@ -153,7 +140,7 @@ class SshBackend(Backend):
             name,
             channel.sendall,
             channel.makefile("rb"),
-            partial(_last, stderr),
+            lambda: stderr[-1] if stderr else "",
             again=again,
             report_end=self._report_end,
         )
@@ -255,10 +242,6 @@ class SshBackend(Backend):
         swept = sweep_hosts(silent, self.way, [self.label], force=True)
         stuck = [f"{line}; {retry}" for cleaned in swept for line in cleaned.stuck]
         return [*stuck, *self._finish()]
-
-
-def _last(stderr: deque[str]) -> str:
-    return stderr[-1] if stderr else ""
 
 
 def _listen(channel: paramiko.Channel, stderr: deque[str]) -> None:

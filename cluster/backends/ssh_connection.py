@@ -21,6 +21,7 @@ from paramiko.pkey import UnknownKeyType
 from capsize.cluster.agent.archive import ARCHIVE, agent_archive
 from capsize.cluster.backends.nodes_file import Host
 from capsize.cluster.backends.ssh_config import HostSettings, hosts_before, settings_of
+from capsize.config import Ssh
 from capsize.errors import BackendError
 
 logging.getLogger("paramiko").addHandler(logging.NullHandler())  # else it prints a stack trace for each failed try
@@ -79,6 +80,12 @@ class Connector:
     known_hosts: Path | None = None
     strict: bool = True
     sudo: bool = False
+
+    @classmethod
+    def of(cls, ssh: Ssh) -> Connector:
+        """Return the connector for the options of a run."""
+        key, known_hosts = (Path(file).expanduser() if file else None for file in (ssh.key, ssh.known_hosts))
+        return cls(ssh.user or None, ssh.port, key, known_hosts, not ssh.any_host_key, ssh.sudo)
 
     def connect(self, where: str, host: Host) -> Connection:
         """Connect; retry after temporary errors, but not after an unknown host key or a refused login."""

@@ -6,9 +6,28 @@ import copy
 import hashlib
 import io
 import tarfile
+from collections.abc import Iterable
 from pathlib import PurePosixPath
 
 from capsize.cluster.fetch.builds import digest
+
+
+def archive_of(entries: Iterable[tuple[tarfile.TarInfo, bytes]]) -> bytes:
+    """Return an archive of these entries, each with its content."""
+    file = io.BytesIO()
+    with tarfile.open(fileobj=file, mode="w") as tar:
+        for entry, content in entries:
+            entry.size = len(content)
+            tar.addfile(entry, io.BytesIO(content))
+    return file.getvalue()
+
+
+def empty_folders(paths: Iterable[str], mode: int) -> bytes:
+    """Return an archive with these folders, to unpack at "/"."""
+    folders = [tarfile.TarInfo(path.strip("/")) for path in paths]
+    for folder in folders:
+        folder.type, folder.mode = tarfile.DIRTYPE, mode
+    return archive_of((folder, b"") for folder in folders)
 
 
 def overlaps(one: str | None, other: str | None) -> bool:
@@ -36,14 +55,14 @@ def changed_since(archive: bytes, before: bytes) -> bytes:
     """Return `archive` without the files that `before` has with the same content, owner, mode and time."""
     with tarfile.open(fileobj=io.BytesIO(before)) as tar:
         known = {entry.name: (entry.get_info(), _content(tar, entry)) for entry in tar if entry.isfile()}
-    file = io.BytesIO()
-    with tarfile.open(fileobj=io.BytesIO(archive)) as old, tarfile.open(fileobj=file, mode="w") as new:
-        linked = {entry.linkname for entry in old.getmembers() if entry.islnk()}
-        for entry in old.getmembers():
-            content = _content(old, entry)
-            if entry.name in linked or known.get(entry.name) != (entry.get_info(), content):
-                new.addfile(entry, io.BytesIO(content))
-    return file.getvalue()
+    with tarfile.open(fileobj=io.BytesIO(archive)) as tar:
+        entries = [(entry, _content(tar, entry)) for entry in tar]
+    linked = {entry.linkname for entry, _ in entries if entry.islnk()}
+    return archive_of(
+        (entry, content)
+        for entry, content in entries
+        if entry.name in linked or known.get(entry.name) != (entry.get_info(), content)
+    )
 
 
 def _content(tar: tarfile.TarFile, entry: tarfile.TarInfo) -> bytes:
@@ -51,20 +70,8 @@ def _content(tar: tarfile.TarFile, entry: tarfile.TarInfo) -> bytes:
     return file.read() if file else b""
 
 
-def empty_folder(mode: int) -> bytes:
-    """Return an archive with an empty folder."""
-    file, folder = io.BytesIO(), tarfile.TarInfo("top")
-    folder.type, folder.mode = tarfile.DIRTYPE, mode
-    with tarfile.open(fileobj=file, mode="w") as tar:
-        tar.addfile(folder)
-    return file.getvalue()
-
-
 def content_digest(archive: bytes) -> str:
     """Return a digest of the names and contents in an archive, without times and owners."""
-    contents: dict[str, str] = {}
     with tarfile.open(fileobj=io.BytesIO(archive)) as tar:
-        for entry in tar:
-            if entry.isfile() and (file := tar.extractfile(entry)):
-                contents[entry.name.partition("/")[2]] = hashlib.sha256(file.read()).hexdigest()
-    return digest(contents)
+        files = {entry.name.partition("/")[2]: entry for entry in tar if entry.isfile()}
+        return digest({name: hashlib.sha256(_content(tar, entry)).hexdigest() for name, entry in files.items()})

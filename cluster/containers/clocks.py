@@ -10,8 +10,8 @@ from typing import Any
 from capsize.cluster.agent.clocks.programs import why_not_preloaded
 from capsize.cluster.containers.container import Container
 from capsize.cluster.fetch.builds import digest, locked
+from capsize.cluster.fetch.cache import cache_dir
 from capsize.cluster.fetch.images import USUAL_PATH, copy_file, temporary_container
-from capsize.cluster.fetch.packages import cache_dir
 
 LIBRARY_FOLDERS = ("/lib/x86_64-linux-gnu", "/lib/aarch64-linux-gnu", "/lib64", "/usr/lib")
 GLIBC = "2.34"

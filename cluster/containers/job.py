@@ -7,7 +7,7 @@ from typing import Any
 
 from capsize.cluster.backends.docker_engine import OWNER_LABEL, RUN_LABEL
 from capsize.cluster.backends.docker_node import DockerNode
-from capsize.cluster.containers.archives import changed_since, empty_folder, moved
+from capsize.cluster.containers.archives import changed_since, empty_folders
 from capsize.cluster.containers.container import Container
 from capsize.cluster.containers.mount_copies import MountCopies
 from capsize.cluster.containers.mounted_files import ContainerFiles
@@ -68,7 +68,7 @@ class Job:
             # Under Docker, the folder would have its owner from the host, or from the nodes' image.
             lacks_owner = mount.begins == "empty" or (mount.begins == "image" and not has_nodes_image)
             if lacks_owner and not is_root:
-                api.put_archive(self._id, "/", moved(empty_folder(0o777), mount.target))
+                api.put_archive(self._id, "/", empty_folders([mount.target], 0o777))
             for archive in mounts.contents(container, mount, mount.target):
                 api.put_archive(self._id, "/", archive)
         self._files = ContainerFiles(api, self._id)

@@ -6,16 +6,14 @@ Writing several hundred MB into each node, and removing them again, took longer 
 from __future__ import annotations
 
 import contextlib
-import hashlib
-import io
-import tarfile
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
+from capsize.cluster.containers.archives import empty_folders
 from capsize.cluster.containers.held_images import BUILT, is_held
 from capsize.cluster.fetch.announce import announced
-from capsize.cluster.fetch.builds import locked
-from capsize.cluster.fetch.packages import cache_dir
+from capsize.cluster.fetch.builds import digest, locked
+from capsize.cluster.fetch.cache import cache_dir
 from capsize.errors import BackendError
 
 if TYPE_CHECKING:
@@ -29,7 +27,7 @@ OWN_TAGS = ("capsize-node:", f"{BUILT}:")
 
 def files_of(image: str) -> str:
     """Return the folder in the nodes that has the files of an image."""
-    return f"{FOLDER}/{_short(image)}"
+    return f"{FOLDER}/{image.rpartition(':')[2][:12]}"
 
 
 def node_image_with(images: Mapping[str, str]) -> str:
@@ -44,7 +42,7 @@ def node_image_with(images: Mapping[str, str]) -> str:
 
     client = connect(REMOVED_WITHIN_S)
     plain, wanted, names = node_image(client), sorted(images), ",".join(sorted(set(images.values())))
-    tag = f"{plain}-{hashlib.sha256(repr(wanted).encode()).hexdigest()[:12]}"
+    tag = f"{plain}-{digest(wanted)}"
     cache_dir().mkdir(parents=True, exist_ok=True)
     with locked(cache_dir()):  # several runs may start at once
         with contextlib.suppress(docker.errors.ImageNotFound):
@@ -103,24 +101,9 @@ def _make(api: Any, plain: str, images: list[str], tag: str, names: str) -> None
     from capsize.cluster.fetch.images import temporary_container
 
     with temporary_container(api, plain, ["true"]) as node:
-        api.put_archive(node, "/", _folders([FOLDER, *map(files_of, images)]))
+        api.put_archive(node, "/", empty_folders([FOLDER, *map(files_of, images)], 0o755))
         for image in images:
             with temporary_container(api, image, ["true"]) as source:
                 api.put_archive(node, files_of(image), api.export(source, chunk_size=1 << 20))
         repository, _, version = tag.partition(":")
         api.commit(node, repository, version, changes=[f"LABEL {OF}={names}"])
-
-
-def _folders(paths: Iterable[str]) -> bytes:
-    """Return an archive with these folders."""
-    file = io.BytesIO()
-    with tarfile.open(fileobj=file, mode="w") as archive:
-        for path in paths:
-            folder = tarfile.TarInfo(path.strip("/"))
-            folder.type, folder.mode = tarfile.DIRTYPE, 0o755
-            archive.addfile(folder)
-    return file.getvalue()
-
-
-def _short(image: str) -> str:
-    return image.rpartition(":")[2][:12]

@@ -12,7 +12,7 @@ import errno
 import fcntl
 import os
 import struct
-import threading
+from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING, NamedTuple
 
 if TYPE_CHECKING:
@@ -29,11 +29,12 @@ NEW_LISTENER, SET_FILTER = 1 << 3, 1
 NO_NEW_PRIVILEGES = 38
 LOAD, IF_EQUAL, RETURN = 0x20, 0x15, 0x06
 ALLOW, NOTIFY = 0x7FFF0000, 0x7FC00000
-RECEIVE, SEND = 0xC0502100, 0xC0182101
+RECEIVE, SEND, IS_VALID = 0xC0502100, 0xC0182101, 0x80082102
 CONTINUE = 1
-CALL = struct.Struct("=QIIiIQ6Q")
+CALL = struct.Struct("=QIIiIQ6q")
 """struct seccomp_notif: id, pid, flags, system call, architecture, instruction pointer, arguments."""
 ANSWER = struct.Struct("=QqiI")
+INTERRUPTED = (FileNotFoundError, InterruptedError)
 OTHER_LISTENER = (
     "a parent process already intercepts system calls, and Linux allows only one to do so "
     "(on WSL2, set networkingMode=nat in .wslconfig)"
@@ -53,6 +54,46 @@ class Instruction(NamedTuple):
     if_true: int
     if_false: int
     value: int
+
+
+class Call(NamedTuple):
+    """A system call that waits for the agent's answer."""
+
+    listener: int
+    id: int
+    thread: int
+    number: int
+    architecture: int
+    instruction: int
+    arguments: tuple[int, ...]
+
+    def is_waiting(self) -> bool:
+        """Return False if a signal has interrupted it. It then comes again, as another call."""
+        try:
+            fcntl.ioctl(self.listener, IS_VALID, struct.pack("=Q", self.id))
+        except OSError:
+            return False
+        return True
+
+    def proceed(self) -> None:
+        """Let the kernel execute it."""
+        self._answer(0, 0, CONTINUE)
+
+    def end(self, result: int) -> None:
+        """Let it return `result`, which is negative for an error."""
+        self._answer(max(result, 0), min(result, 0), 0)
+
+    def _answer(self, value: int, error: int, flags: int) -> None:
+        with contextlib.suppress(OSError):  # a signal has interrupted it
+            fcntl.ioctl(self.listener, SEND, ANSWER.pack(self.id, value, error, flags))
+
+
+def receive(listener: int) -> Call:
+    """Wait for the next call. Raises one of `INTERRUPTED` if a signal has ended it meanwhile."""
+    buffer = bytearray(CALL.size)
+    fcntl.ioctl(listener, RECEIVE, buffer)
+    number, thread, _, which, architecture, instruction, *arguments = CALL.unpack(buffer)
+    return Call(listener, number, thread, which, architecture, instruction, tuple(arguments))
 
 
 def sync_steps() -> list[Instruction]:
@@ -93,50 +134,34 @@ def install(steps: list[Instruction] | None = None) -> int:
 
 def why_not() -> str:
     """Try to install the filter in a short-lived thread; return the error, or ""."""
-    problems: list[str] = []
-
-    def attempt() -> None:
-        try:
-            os.close(install())
-        except OSError as error:
-            problems.append(OTHER_LISTENER if error.errno == errno.EBUSY else error.strerror or str(error))
-
-    thread = threading.Thread(target=attempt)
-    thread.start()
-    thread.join()
-    return "".join(problems)
+    try:
+        with ThreadPoolExecutor(1) as thread:
+            os.close(thread.submit(install).result())
+    except OSError as error:
+        return OTHER_LISTENER if error.errno == errno.EBUSY else error.strerror or str(error)
+    return ""
 
 
 def listen(number: int, mount_point: str, sync: Callable[[int], int]) -> None:
-    """Handle the intercepted calls of the descriptor `number` until it is closed.
+    """`execute` the intercepted calls of the descriptor `number` until it is closed."""
+    with contextlib.suppress(OSError):
+        while True:
+            with contextlib.suppress(*INTERRUPTED):
+                execute(receive(number), mount_point, sync)
+
+
+def execute(call: Call, mount_point: str, sync: Callable[[int], int]) -> None:
+    """Execute a `sync` or `syncfs`, and answer it.
 
     `sync` gets the caller's pid, syncs the disk and returns an error number, or 0. The kernel itself handles `syncfs`
     for file systems other than the one mounted at `mount_point`.
     """
-    while True:
-        buffer = bytearray(CALL.size)
-        try:
-            fcntl.ioctl(number, RECEIVE, buffer)
-        except OSError as error:
-            if error.errno in (errno.ENOENT, errno.EINTR):  # the caller was killed meanwhile
-                continue
-            return
-        call, pid, _, which, machine, _, first, *_ = CALL.unpack(buffer)
-        result = execute(pid, (machine, which), first, mount_point, sync)
-        answer = ANSWER.pack(call, 0, 0, CONTINUE) if result is None else ANSWER.pack(call, 0, result, 0)
-        with contextlib.suppress(OSError):
-            fcntl.ioctl(number, SEND, answer)
-
-
-def execute(
-    pid: int, which: tuple[int, int], descriptor: int, mount_point: str, sync: Callable[[int], int]
-) -> int | None:
-    """Execute the call `which` (architecture, number); return its result, or None if it is left to the kernel."""
-    syncfs = which in {(machine, syncfs) for machine, _, syncfs in CALLS[os.uname().machine]}
-    if syncfs and elsewhere(pid, descriptor, mount_point):
-        return None
-    failed = sync(pid)
-    return -failed if syncfs else 0
+    syncfs = (call.architecture, call.number) in {(machine, syncfs) for machine, _, syncfs in CALLS[os.uname().machine]}
+    if syncfs and elsewhere(call.thread, call.arguments[0], mount_point):
+        call.proceed()
+    else:
+        failed = sync(call.thread)
+        call.end(-failed if syncfs else 0)
 
 
 def elsewhere(pid: int, descriptor: int, mount_point: str) -> bool:

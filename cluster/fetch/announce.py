@@ -29,9 +29,7 @@ def announced(what: str, *, after_s: float = 0.0, word: str = "files") -> Genera
     began = time.monotonic()
 
     def remind() -> None:
-        if after_s and over.wait(after_s):
-            return
-        if after_s:
+        if after_s and not over.wait(after_s):
             log.info("%s", what, extra=first)
         while not over.wait(AGAIN_S):
             log.info("%s: %.0f s so far", what, time.monotonic() - began, extra=first)

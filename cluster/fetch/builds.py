@@ -15,6 +15,7 @@ from collections.abc import Callable, Generator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from capsize.cluster.agent.host import opened
 from capsize.cluster.fetch.announce import announced
 from capsize.cluster.fetch.cache import cache_dir
 from capsize.cluster.fetch.command_scope import command_folder, running_builds, stop_builds
@@ -45,12 +46,9 @@ def digest(value: object) -> str:
 @contextlib.contextmanager
 def locked(folder: Path) -> Generator[None]:
     """Hold a lock on a folder, against other threads and processes."""
-    handle = os.open(folder, os.O_RDONLY)
-    try:
+    with opened(str(folder), os.O_RDONLY) as handle:
         fcntl.flock(handle, fcntl.LOCK_EX)
         yield
-    finally:
-        os.close(handle)
 
 
 def once_for_command(setting: object, make: Callable[[], Any]) -> Any:

@@ -38,7 +38,9 @@ def once(name: str, fill: Callable[[Path], None], *, doing: str | None = None) -
     target = cache_dir() / name
     doing = doing or DOING.get(target.parent.name, "making {}").format(target.name)
     with _ONE_AT_A_TIME:
-        return _cached(target, fill, f"{doing}, this time only")
+        if not target.is_dir():
+            _fill(target, fill, f"{doing}, this time only")
+    return target
 
 
 def is_cached(name: str) -> bool:
@@ -46,14 +48,12 @@ def is_cached(name: str) -> bool:
     return (cache_dir() / name).is_dir()
 
 
-def _cached(target: Path, fill: Callable[[Path], None], doing: str) -> Path:
-    if target.is_dir():
-        return target
+def _fill(target: Path, fill: Callable[[Path], None], doing: str) -> None:
     key = hashlib.sha256(str(target).encode()).hexdigest()[:16]
     work = target.with_name(f"new-{key}")
     with announced(doing), _locked(key, target.parent):
         if target.is_dir():  # another process has filled it meanwhile
-            return target
+            return
         shutil.rmtree(work, ignore_errors=True)  # of a process that was killed
         try:
             work.mkdir(mode=0o700)
@@ -63,7 +63,6 @@ def _cached(target: Path, fill: Callable[[Path], None], doing: str) -> Path:
             raise AdapterError(f"cannot fill {target}: {error}") from None
         finally:
             shutil.rmtree(work, ignore_errors=True)
-    return target
 
 
 @contextlib.contextmanager

@@ -6,7 +6,6 @@ newer than the nodes, apt runs in a container of the node image.
 
 from __future__ import annotations
 
-import contextlib
 import re
 import shutil
 import subprocess
@@ -98,18 +97,15 @@ def _local_apt_fits() -> bool:
 
 def _once(name: str, fill: Callable[[Apt, Path], None]) -> Path:
     def fill_with_apt(work: Path) -> None:
-        with _open_apt(name) as apt:
+        if _local_apt_fits():
+            fill(LocalApt(), work)
+            return
+        from capsize.cluster.fetch.images import apt_in_container  # here, because importing docker takes long
+
+        with apt_in_container(name) as apt:
             fill(apt, work)
 
     return once(cache_name(name), fill_with_apt, doing=f"fetching {name} from Debian")
-
-
-def _open_apt(what: str) -> contextlib.AbstractContextManager[Apt]:
-    if _local_apt_fits():
-        return contextlib.nullcontext(LocalApt())
-    from capsize.cluster.fetch.images import apt_in_container  # here, because importing docker takes long
-
-    return apt_in_container(what)
 
 
 def _unpacked(package: str) -> Path:

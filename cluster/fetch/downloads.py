@@ -5,17 +5,17 @@ from __future__ import annotations
 import base64
 import hashlib
 import os
-import queue
 import re
 import shutil
-import threading
 import urllib.error
 import urllib.request
+from concurrent.futures import wait
 from http.client import HTTPException
 from pathlib import Path
 from typing import Any
 from urllib.parse import unquote, urlsplit
 
+from capsize.cluster.client import in_background
 from capsize.cluster.fetch.cache import FetchError
 from capsize.errors import AdapterError, UsageError
 
@@ -112,19 +112,7 @@ def _open(url: str, answer_s: float) -> Any:
     if parts.username is not None:
         login = base64.b64encode(unquote(f"{parts.username}:{parts.password or ''}").encode()).decode()
         request.add_unredirected_header("Authorization", f"Basic {login}")
-    results: queue.SimpleQueue[Any] = queue.SimpleQueue()
-
-    def get() -> None:
-        try:
-            results.put(urllib.request.build_opener().open(request, timeout=ANSWER_S))
-        except Exception as error:
-            results.put(error)
-
-    threading.Thread(target=get, name="download", daemon=True).start()
-    try:
-        result = results.get(timeout=answer_s)
-    except queue.Empty:
-        raise TimeoutError(f"no answer within {answer_s:g} s") from None
-    if isinstance(result, Exception):
-        raise result
-    return result
+    answer = in_background("download", lambda: urllib.request.build_opener().open(request, timeout=ANSWER_S))
+    if wait([answer], answer_s).not_done:
+        raise TimeoutError(f"no answer within {answer_s:g} s")
+    return answer.result()

@@ -14,7 +14,16 @@ from typing import Any
 import docker.errors
 import requests.exceptions
 
-from capsize.cluster.backends.docker_engine import BASE, BASE_GLIBC, OWNER_LABEL, RUN_LABEL, connect, node_image, pull
+from capsize.cluster.backends.docker_engine import (
+    BASE,
+    BASE_GLIBC,
+    OWNER_LABEL,
+    RUN_LABEL,
+    connect,
+    node_image,
+    pull,
+    web_proxies,
+)
 from capsize.cluster.backends.run_manifest import ProcessIdentity
 from capsize.cluster.fetch.announce import announced
 from capsize.cluster.fetch.cache import FETCH_TIMEOUT_S, FetchError, find_member, first_error, once
@@ -25,7 +34,6 @@ from capsize.errors import AdapterError, BackendError
 
 USUAL_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 MAX_LINKS = 8
-PROXIES = ("http_proxy", "https_proxy", "no_proxy")
 
 
 def from_image(name: str, member: str) -> Path:
@@ -116,8 +124,7 @@ class ContainerApt:
 
     def _run(self, argv: Sequence[str], what: str | None) -> str:
         """Return a command's output. With `what`, raise FetchError if it fails."""
-        proxies = {name: os.environ[name] for name in PROXIES if os.environ.get(name)}
-        command = self._api.exec_create(self._container, list(argv), environment=proxies)
+        command = self._api.exec_create(self._container, list(argv), environment=web_proxies())
         output = str(self._api.exec_start(command).decode(errors="replace"))
         if what is not None and self._api.exec_inspect(command)["ExitCode"]:
             raise FetchError(what, f"{first_error(output)} (apt ran in a container of {BASE})")

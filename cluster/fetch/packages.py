@@ -12,23 +12,12 @@ import tempfile
 from collections.abc import Sequence
 from pathlib import Path
 
-from capsize.cluster.fetch.cache import FetchError, cache_dir, fetch, find_member, is_cached, once
-from capsize.cluster.fetch.debian import from_debian, installed_from_debian, libraries_from_debian
+from capsize.cluster.fetch.cache import FetchError, fetch, find_member, is_cached, once
 from capsize.cluster.fetch.downloads import ChecksumError, download, file_name, is_url, without_secrets
 from capsize.cluster.fetch.platforms import Platform, nodes_platform, this_machine
 from capsize.cluster.fetch.unpacking import is_archive, unpack_file
 from capsize.credentials import is_masked, without_credentials
 from capsize.errors import AdapterError
-
-__all__ = [
-    "cache_dir",
-    "from_debian",
-    "from_place",
-    "from_pypi",
-    "installed_from_debian",
-    "libraries_from_debian",
-    "once",
-]
 
 IMAGE = "docker://"
 PIP = (sys.executable, "-m", "pip", "--quiet", "--disable-pip-version-check", "--retries", "1")

@@ -32,15 +32,6 @@ def is_release(text: str) -> bool:
     return RELEASE.fullmatch(text) is not None
 
 
-def is_before(text: str, *numbers: int) -> bool:
-    """Return whether `text` is a release before this one. A path or a URL is not.
-
-    >>> is_before("3.5.1", 3, 5, 8), is_before("3.5", 3, 5, 8), is_before("3.10.0", 3, 5), is_before("./etcd", 3, 5)
-    (True, True, False, False)
-    """
-    return is_release(text) and tuple(map(int, re.findall(r"\d+", text)[: len(numbers)])) < numbers
-
-
 def is_older(text: str, other: str) -> bool:
     """Return whether both are releases, and `text` is the older one. Suffixes such as -rc.1 are not compared.
 

@@ -36,7 +36,7 @@ from capsize.cluster.loading.node_tables import (
 )
 from capsize.cluster.loading.placeholders import PLACEHOLDER, address_values, fill, has_address
 from capsize.cluster.loading.requested_hooks import HookRequests
-from capsize.cluster.node import Command, Node
+from capsize.cluster.node import Command, Node, address_text
 from capsize.cluster.protocols.json_lines import JsonLinesClient, LineClient, ProgramClient
 from capsize.cluster.protocols.process_tree import kill_tree
 from capsize.cluster.protocols.program_pool import PooledClient, ProgramPool
@@ -406,7 +406,3 @@ def options_of(table: Mapping[str, Any]) -> dict[str, list[str]]:
         name: [str(item) for item in value] if isinstance(value, list) else [str(value)]
         for name, value in table.get("options", {}).items()
     }
-
-
-def address_text(address: tuple[str, int]) -> str:
-    return f"{address[0]}:{address[1]}"

@@ -68,8 +68,10 @@ class HookRequests:
             with tempfile.TemporaryDirectory(prefix="capsize-data-") as folder:
                 return WITH_FILES[hook.name](functools.partial(self._send, hook), Path(folder), *arguments)
         node, value = hook.address(self._system, arguments)
-        if hook.name == "group_of":
-            return self._group_of(hook, node, value)
+        if hook.name == "group_of":  # there are many keys, so its client is kept
+            with self._kept_client(hook.name, node) as client:
+                result = client.request(hook.request, value)
+            return self._parse_result(hook, node, result)
         if hook.name in QUESTIONS and isinstance(self._connect(node), PooledClient):
             with contextlib.suppress(OSError, DefiniteError, NotKnown):
                 return self._send(hook, node, value, STATUS_S)
@@ -87,22 +89,6 @@ class HookRequests:
             result = client.request(hook.request, value)
         return self._parse_result(hook, node, result)
 
-    def _group_of(self, hook: Hook, node: Node, key: Any) -> Any:
-        """Request the group of a key. There are many keys, so the client is kept until it has an error."""
-        with self._lock:
-            kept = self._kept.pop((hook.name, node.name), None)
-        client = kept or self._connect(node)
-        try:
-            if kept is None:
-                client.timeout_s = STATUS_S
-                client.open()
-            result = client.request(hook.request, key)
-        except BaseException:
-            client.close()
-            raise
-        self._keep(hook.name, node, client)
-        return self._parse_result(hook, node, result)
-
     def _parse_result(self, hook: Hook, node: Node, result: Any) -> Any:
         if hook.result in (NoneType, bytes):
             return None
@@ -116,28 +102,34 @@ class HookRequests:
 
         So the client is kept until it has an error. A program may be too slow `MAX_TIMEOUTS` times in a row.
         """
-        with self._lock:
-            kept = self._kept.pop(("status", node.name), None)
-        if kept is None and node.name in self._timeouts and not node.process().alive:
+        is_kept = ("status", node.name) in self._kept
+        if not is_kept and node.name in self._timeouts and not node.process().alive:
             raise DefiniteError(f"{node.name} is not running")
         timeouts, self._timeouts[node.name] = self._timeouts.get(node.name, 0), 0
+        with self._kept_client("status", node) as client:
+            try:
+                return self._parse_status(node, client.request("status"))
+            except TimeoutError as error:
+                if not (is_kept and isinstance(client, ProgramClient) and timeouts + 1 < MAX_TIMEOUTS):
+                    raise
+                self._timeouts[node.name], timeout = timeouts + 1, error
+        raise timeout  # outside the block, so that the program is kept
+
+    @contextlib.contextmanager
+    def _kept_client(self, hook: str, node: Node) -> Generator[HookClient]:
+        """Provide the open client of a hook that is called often. It is kept unless the block raises."""
+        with self._lock:
+            kept = self._kept.pop((hook, node.name), None)
         client = kept or self._connect(node)
         try:
             if kept is None:
                 client.timeout_s = STATUS_S
                 client.open()
-            status = self._parse_status(node, client.request("status"))
-        except BaseException as error:
-            if isinstance(error, TimeoutError) and isinstance(kept, ProgramClient) and timeouts + 1 < MAX_TIMEOUTS:
-                self._timeouts[node.name] = timeouts + 1
-                self._keep("status", node, client)
-            else:
-                client.close()
+            yield client
+        except BaseException:
+            client.close()
             raise
-        self._keep("status", node, client)
-        return status
 
-    def _keep(self, hook: str, node: Node, client: HookClient) -> None:
         with self._lock:
             spare, self._kept[hook, node.name] = self._kept.get((hook, node.name)), client
             if self._kept_at_s is None:

@@ -50,6 +50,9 @@ class Flow:
             return
         for side in list(self.sides):
             side.drop_connection()
+        self._resume_waiting()
+
+    def _resume_waiting(self) -> None:
         waiting, self.waiting = self.waiting, []
         for resume in waiting:
             resume()
@@ -72,9 +75,7 @@ class Flow:
         for side in list(self.sides):
             side.adjust()
         if not cut:
-            waiting, self.waiting = self.waiting, []
-            for resume in waiting:
-                resume()
+            self._resume_waiting()
 
 
 class Side(asyncio.Protocol):

@@ -15,11 +15,11 @@ from typing import Any
 
 from capsize.cluster.backends.local import LocalNode
 from capsize.cluster.client import Client
-from capsize.cluster.fetch.packages import from_debian, libraries_from_debian
+from capsize.cluster.fetch.debian import from_debian, libraries_from_debian
 from capsize.cluster.fetch.sources import DebianPackage
 from capsize.cluster.fetch.versions import version_option
 from capsize.cluster.known_bugs import KnownBug
-from capsize.cluster.node import Command, Node
+from capsize.cluster.node import Command, Node, address_text
 from capsize.cluster.protocols.revisions import Versioned, change
 from capsize.cluster.protocols.stream import Stream
 from capsize.cluster.simulated_libraries import canonical_raft
@@ -98,9 +98,8 @@ class Dqlite(System):
             node.stand_before(f"{node.sockets}/T01{port:04X}", (host, port))
 
     def command(self, node: Node) -> Command:
-        host, port = node.listen("api")
         argv = [f"{node.install_dir}/dqlite-demo", "--verbose", "--dir", node.data_dir, "--db", _address(node)]
-        argv += ["--api", f"{host}:{port}"]
+        argv += ["--api", address_text(node.listen("api"))]
         env = {"LD_LIBRARY_PATH": f"{node.install_dir}/lib"}
         if isinstance(node, LocalNode):  # only for the server: the wait script connects to ports
             wrapped = f"LD_PRELOAD={node.install_dir}/{WRAPPER[1]}", f"SOCKET_WRAPPER_DIR={node.sockets}"
@@ -238,8 +237,7 @@ class BusyError(DefiniteError):
 
 
 def _address(node: Node) -> str:
-    host, port = node.listen("db")
-    return f"{host}:{port}"
+    return address_text(node.listen("db"))
 
 
 def _quoted(value: Value) -> str:

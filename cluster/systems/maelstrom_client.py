@@ -5,6 +5,7 @@ Whether an error is definite follows Maelstrom's table of error codes; a program
 
 from __future__ import annotations
 
+import contextlib
 import json
 from collections.abc import Mapping
 from typing import Any
@@ -144,14 +145,12 @@ class MaelstromClient(Client):
         if workload == "kafka":
             client = LogClient(self.address, self.node)
         client.timeout_s = GUESS_S
-        try:
+        # A program may do anything with an unknown request.
+        with contextlib.suppress(Exception), contextlib.closing(client):
             client.open()
             client.first_request()
-        except Exception:  # a program may do anything with an unknown request
-            return False
-        finally:
-            client.close()
-        return True
+            return True
+        return False
 
     def ask(self, body: dict[str, Any], result: str = "") -> dict[str, Any]:
         """Send a request; return the body of the answer, which has the field `result`.

@@ -21,7 +21,7 @@ from capsize.cluster.agent.polling import attempts
 from capsize.cluster.client import Client
 from capsize.cluster.fetch.versions import require_at_least, version_option
 from capsize.cluster.known_bugs import KnownBug
-from capsize.cluster.node import Command, Node
+from capsize.cluster.node import Command, Node, address_text
 from capsize.cluster.protocols.http_client import HttpClient, HttpStatusError
 from capsize.cluster.protocols.http_connection import HttpConnection
 from capsize.cluster.protocols.revisions import Versioned, change
@@ -122,11 +122,10 @@ class OpenBao(System):
         settings = f"  trailing_logs = {self.trailing_logs}\n  max_entry_size = {largest}\n"
         if self.trailing_logs < 10_000:
             settings += f"  snapshot_threshold = {self.trailing_logs}\n  snapshot_interval = 1\n"
-        host, port = node.listen("client")
-        peer_host, peer_port = node.listen("peer")
+        client, peers = address_text(node.listen("client")), address_text(node.listen("peer"))
         return (
             f'storage "raft" {{\n  path = {json.dumps(node.data_dir)}\n  node_id = "{node.name}"\n{settings}{joins}}}\n'
-            f'listener "tcp" {{\n  address = "{host}:{port}"\n  cluster_address = "{peer_host}:{peer_port}"\n'
+            f'listener "tcp" {{\n  address = "{client}"\n  cluster_address = "{peers}"\n'
             f"  tls_disable = true\n}}\n"
             f'seal "static" {{\n  current_key_id = "capsize"\n  current_key = "{SEAL_KEY}"\n}}\n'
             f"api_addr = {_url(node, 'client')}\ncluster_addr = {_url(node, 'peer', 'https')}\n"
@@ -177,8 +176,7 @@ class OpenBao(System):
 
     def force_alone(self, node: Node) -> None:
         """Write `peers.json`, which the server reads once and deletes. Empty nodes join by `retry_join`."""
-        host, port = node.reach("peer", frm=node)
-        alone = [{"id": node.name, "address": f"{host}:{port}", "non_voter": False}]
+        alone = [{"id": node.name, "address": address_text(node.reach("peer", frm=node)), "non_voter": False}]
         node.upload(json.dumps(alone).encode(), f"{node.data_dir}/raft/peers.json")
 
     def backup(self, node: Node) -> bytes:
@@ -212,10 +210,8 @@ class OpenBao(System):
         """Send an administrative request with the root token; return the answer."""
         token = {"X-Vault-Token": self.token}
         http = HttpClient(node.reach("client"), timeout_s=timeout_s, headers=token, redirects=0)
-        try:
+        with contextlib.closing(http):
             return http.exchange(method, f"/v1/{path}", None if body is None else json.dumps(body).encode())
-        finally:
-            http.close()
 
     def _initialise(self) -> bool:
         """Initialise the first node and create the store; raises LookupError until every node is a voter."""
@@ -325,5 +321,4 @@ def _hex(value: Value) -> str:
 
 
 def _url(node: Node, port: str, scheme: str = "http") -> str:
-    host, number = node.reach(port, frm=node)
-    return f'"{scheme}://{host}:{number}"'
+    return f'"{scheme}://{address_text(node.reach(port, frm=node))}"'

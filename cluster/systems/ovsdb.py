@@ -9,16 +9,17 @@ from __future__ import annotations
 import hashlib
 import json
 import re
-import time
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
+from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.backends.local import LocalNode
 from capsize.cluster.client import Client
-from capsize.cluster.fetch.packages import from_debian, libraries_from_debian
+from capsize.cluster.fetch.debian import from_debian, libraries_from_debian
 from capsize.cluster.fetch.sources import DebianPackage
 from capsize.cluster.fetch.versions import version_option
-from capsize.cluster.node import Command, Node
+from capsize.cluster.node import Command, Node, address_text
 from capsize.cluster.system import NodeStatus, System, choice
 from capsize.cluster.systems.ovsdb_client import ROWS, TABLES, OvsdbClient
 
@@ -111,13 +112,10 @@ class Ovsdb(System):
 
     def remove_member(self, through: Node, node: Node) -> None:
         """Make the server leave. It closes its database after the removal is committed, and keeps running."""
-        deadline = time.monotonic() + LEAVES_WITHIN_S
         if not self._has_left(node) and "Status: leaving" not in self._ask(node, "cluster/status kv"):
             self._ask(node, "cluster/leave kv")
-        while not self._has_left(node):
-            if time.monotonic() > deadline:
-                raise TimeoutError(f"{node.name} has not left the cluster within {LEAVES_WITHIN_S:g} s")
-            time.sleep(0.05)
+        if not wait_until(lambda: self._has_left(node), LEAVES_WITHIN_S):
+            raise TimeoutError(f"{node.name} has not left the cluster within {LEAVES_WITHIN_S:g} s")
 
     def add_member(self, through: Node, node: Node) -> None:
         """Make the server join with a new database file: now if it runs, else at its next start."""
@@ -133,12 +131,10 @@ class Ovsdb(System):
         """Return the last log index and a digest of all rows; raises LookupError if the log grows meanwhile."""
         client = OvsdbClient(node, local_reads=True)
         client.open()
-        try:
+        with closing(client):
             before = self.status(node)
             tables = client.transact(*({"op": "select", "where": [], "table": name, **ROWS} for name in TABLES))
             after = self.status(node)
-        finally:
-            client.close()
         if not before.commit_index == before.last_index == after.last_index or before.last_index is None:
             raise LookupError(f"the log of {node.name} is still growing, or not committed yet")
         rows = sorted(json.dumps(row, sort_keys=True) for table in tables for row in table["rows"])
@@ -174,5 +170,4 @@ def _address(node: Node) -> str:
     """
     if isinstance(node, LocalNode):
         return f"unix:{node.name}"
-    host, port = node.listen("raft")
-    return f"tcp:{host}:{port}"
+    return f"tcp:{address_text(node.listen('raft'))}"

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
@@ -120,14 +121,12 @@ class PySyncObj(System):
         done = node.run([*self.command(node).argv, "dump"])
         if done.code:
             raise AdapterError(f"{node.name}: cannot read the journal: {done.err.strip().splitlines()[-1:]}")
-        return tuple(json.loads(done.out)["entries"])
+        return tuple(json.loads(done.out))
 
 
 def _request(node: Node, question: str) -> dict[str, Any]:
     client = JsonLinesClient(node.reach("client"))
     client.timeout_s = 1.0
     client.open()
-    try:
+    with closing(client):
         return client.ask(question)
-    finally:
-        client.close()

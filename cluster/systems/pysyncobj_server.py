@@ -1,7 +1,7 @@
 """A small server around PySyncObj: a replicated map with a JSON-lines protocol. Runs on the node, next to the package.
 
 It imports only the standard library and pysyncobj. `python3 pysyncobj_server.py config.json` starts it; with a second
-argument `dump`, it prints the journal of a stopped node as one JSON object. The configuration:
+argument `dump`, it prints the journal of a stopped node as one JSON array. The configuration:
 {"node": "n1", "listen_peer": ["host", port], "listen_client": [...], "peers": {"n2": ["host", port]}, "data_dir": …,
  "journal": true, "local_reads": false, "batch": false, "compaction": 5000}
 """
@@ -257,18 +257,15 @@ class Session(socketserver.StreamRequestHandler):
                 return
 
 
-def dump(config: dict[str, Any]) -> dict[str, Any]:
-    """Return the journal's entries with digests, and its metadata: term, vote and commit index."""
-    from pysyncobj.journal import FileJournal, MetaStorer  # type: ignore # pyright: ignore
+def dump(config: dict[str, Any]) -> list[dict[str, Any]]:
+    """Return the journal's entries with digests."""
+    from pysyncobj.journal import FileJournal  # type: ignore # pyright: ignore
 
     path = config["data_dir"] + JOURNAL
-    if not Path(path).exists():
-        return {"entries": [], "meta": {}}
-    entries = [
+    return [
         {"index": index, "term": term, "digest": hashlib.sha256(bytes(command)).hexdigest()[:16]}
-        for command, index, term in FileJournal(path)[:]
+        for command, index, term in (FileJournal(path)[:] if Path(path).exists() else ())
     ]
-    return {"entries": entries, "meta": MetaStorer(path + ".meta").getMeta()}
 
 
 def main() -> None:

@@ -15,7 +15,7 @@ from functools import cached_property
 from typing import Any
 
 from capsize.cluster.client import Client
-from capsize.cluster.fetch.packages import installed_from_debian
+from capsize.cluster.fetch.debian import installed_from_debian
 from capsize.cluster.fetch.sources import Program
 from capsize.cluster.fetch.versions import ANOTHER_DEBIAN, require_release, version_option
 from capsize.cluster.node import Command, Node

@@ -12,6 +12,7 @@ import json
 import time
 import zlib
 from collections.abc import Mapping, Sequence
+from contextlib import closing, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
@@ -423,12 +424,8 @@ class ReferenceClient(Client):
         """Send the write to the other nodes; if one rejects it, the first try may still have succeeded."""
         for address in self.others:
             client = RaftClient(address, client_id=self.client.client_id, timeout_s=self.client.timeout_s)
-            try:
+            with suppress(NotDone, Unknown, OSError), closing(client):
                 return client.invoke(op.f, op.key, _argument(op), seq=seq)
-            except (NotDone, Unknown, OSError):
-                continue
-            finally:
-                client.close()
         raise error
 
     def close(self) -> None:

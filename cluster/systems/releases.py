@@ -17,7 +17,7 @@ from capsize.cluster.fetch.sources import (
     pinned_copy,
 )
 from capsize.cluster.fetch.toolchains import GoModule
-from capsize.cluster.fetch.versions import is_before, is_release
+from capsize.cluster.fetch.versions import is_older, is_release
 from capsize.errors import AdapterError, UsageError
 
 
@@ -34,7 +34,7 @@ def etcd(version: str) -> Program:
     url = f"https://github.com/etcd-io/etcd/releases/download/v{version}"
     archive = f"etcd-v{version}-{nodes.name}.{'zip' if nodes.os == 'darwin' else 'tar.gz'}"
     sources: list[Source] = [MakersDownload(version, url, archive, "SHA256SUMS", "etcd")]
-    if not is_before(version, 3, 5):
+    if not is_older(version, "3.5"):
         sources.append(GoModule(version, "go.etcd.io/etcd/server/v3", "etcd"))
     elif version.startswith("3.4."):
         sources.append(debian)
@@ -58,7 +58,7 @@ def has_etcdutl(version: str) -> bool:
     It downloads nothing: a URL gives True until it is in the cache. Of an image, capsize takes only the server.
     """
     if is_release(version):
-        return not is_before(version, 3, 5)
+        return not is_older(version, "3.5")
     if version.lower().startswith(IMAGE):
         return False
     try:
@@ -87,7 +87,7 @@ def openbao(version: str) -> Program:
         return own_program(version, "bao")
     release, nodes = _first_of_series(version), nodes_platform()
     url = f"https://github.com/openbao/openbao/releases/download/v{release}"
-    if is_before(release, 2, 6):
+    if is_older(release, "2.6"):
         machine = "x86_64" if nodes.arch == "amd64" else nodes.arch
         archive, checksums = f"bao_{release}_{nodes.os.title()}_{machine}.tar.gz", f"checksums-{nodes.os}.txt"
     else:

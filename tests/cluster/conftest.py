@@ -16,6 +16,7 @@ from capsize.cluster.backends.backend import Backend
 from capsize.cluster.backends.docker import DockerBackend
 from capsize.cluster.backends.local import LocalBackend
 from capsize.cluster.backends.ssh import SshBackend
+from capsize.cluster.backends.ssh_connection import Connector
 from capsize.cluster.cluster import Cluster
 
 
@@ -23,7 +24,9 @@ from capsize.cluster.cluster import Cluster
 def hosts_over_ssh(label: str, folder: Path) -> Generator[Backend, None, None]:
     hosts = sshd_hosts(f"{label}-hosts", 3, folder)
     try:
-        yield SshBackend(label, hosts=hosts.hosts, user="root", key=hosts.key, known_hosts=hosts.known_hosts)
+        yield SshBackend(
+            label, hosts=hosts.hosts, way=Connector(user="root", key=hosts.key, known_hosts=hosts.known_hosts)
+        )
     finally:
         hosts.destroy()
 

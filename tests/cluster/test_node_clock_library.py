@@ -29,7 +29,7 @@ def test_libfaketime_is_uploaded_only_if_it_fits(
 ) -> None:
     shutil.copy("/bin/ls", tmp_path / "libfaketimeMT.so.1")
     monkeypatch.setattr(module, "LIBRARIES", str(tmp_path))
-    clock = SimpleNamespace(missing_library=lambda: ("/run/library", ""))
+    clock = SimpleNamespace(missing_library=lambda: "/run/library")
     agent: Any = SimpleNamespace(clock=clock, run=lambda *_, **__: (0, host, ""))
     node = Node("n1", agent, "/root", "127.0.0.1", len, str)
     uploaded: list[str] = []

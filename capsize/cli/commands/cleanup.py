@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import sys
 from collections.abc import Sequence
+from pathlib import Path
 from typing import Any
 
 import click
@@ -39,13 +40,12 @@ def cleanup(label: Sequence[str], force: bool, as_json: bool, **hosts: Any) -> i
     if not label:
         cleaned.append(remove_images())
     if ssh.nodes_file:
-        from capsize.cluster.backends.choose import ssh_options
         from capsize.cluster.backends.nodes_file import read_nodes_file
         from capsize.cluster.backends.ssh_cleanup import sweep_hosts
         from capsize.cluster.backends.ssh_connection import Connector
 
-        way = ssh_options(ssh)
-        cleaned += sweep_hosts(read_nodes_file(way.pop("nodes_file")), Connector(**way), label or None, force=force)
+        hosts = read_nodes_file(Path(ssh.nodes_file).expanduser())
+        cleaned += sweep_hosts(hosts, Connector.of(ssh), label or None, force=force)
     removed = [line for each in cleaned for line in each.removed]
     spared = [line for each in cleaned for line in each.spared]
     stuck = [line for each in cleaned for line in each.stuck]

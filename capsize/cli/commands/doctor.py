@@ -15,7 +15,7 @@ from capsize.api.run_config import config_from, hosts_in, system_and_options
 from capsize.cli import options
 from capsize.cli.progress import Progress
 from capsize.cluster.backends.backend import Backend
-from capsize.cluster.backends.choose import backend_for, choose_backend, ssh_options, try_node_image
+from capsize.cluster.backends.choose import backend_for, choose_backend, try_node_image
 from capsize.cluster.loading.find import make
 from capsize.config import RunConfig, Ssh, check_backend_options, parse_options, words_of
 from capsize.doctor.check_result import CheckResult
@@ -96,12 +96,12 @@ def doctor(
         if first.roles and count != first.node_count:
             raise UsageError(f"--nodes: the roles of {system} have {first.node_count} nodes, not {count}")
         backend = backend_for(first, backend)
-        try_node_image(backend, choose_backend(backend, "capsize-asks", **ssh_options(ssh))[0])
-        prepare_system(first, choose_backend(backend, "capsize-asks", **ssh_options(ssh))[0])
+        try_node_image(backend, choose_backend(backend, "capsize-asks", ssh=ssh)[0])
+        prepare_system(first, choose_backend(backend, "capsize-asks", ssh=ssh)[0])
         backend_reasons: list[str] = []
 
         def open_backend(label: str) -> Backend:
-            made, why = choose_backend(backend, label, **ssh_options(ssh))
+            made, why = choose_backend(backend, label, ssh=ssh)
             made.fit(first)
             backend_reasons.append(why)
             return made

@@ -6,22 +6,12 @@ also takes the calls of `disk/sync_calls.py`.
 
 from __future__ import annotations
 
-import contextlib
-import fcntl
-import struct
-from typing import NamedTuple
-
 from capsize.cluster.disk.sync_calls import (
     ALLOW,
-    ANSWER,
-    CALL,
-    CONTINUE,
     IF_EQUAL,
     LOAD,
     NOTIFY,
-    RECEIVE,
     RETURN,
-    SEND,
     Instruction,
     sync_steps,
 )
@@ -33,51 +23,6 @@ ABSOLUTE = 1
 AND, IF_ANY_BIT = 0x54, 0x45
 NUMBER, ARCHITECTURE, FIRST_ARGUMENT = 0, 4, 16
 LET_PASS, INTERCEPT = Instruction(RETURN, 0, 0, ALLOW), Instruction(RETURN, 0, 0, NOTIFY)
-IS_VALID = 0x80082102
-SIGNED = struct.Struct("=6q")
-
-
-class Call(NamedTuple):
-    """A system call that waits for the agent's answer."""
-
-    listener: int
-    id: int
-    thread: int
-    number: int
-    architecture: int
-    instruction: int
-    arguments: tuple[int, ...]
-
-    def is_waiting(self) -> bool:
-        """Return False if a signal has interrupted it. It then comes again, as another call."""
-        try:
-            fcntl.ioctl(self.listener, IS_VALID, struct.pack("=Q", self.id))
-        except OSError:
-            return False
-        return True
-
-    def proceed(self) -> None:
-        """Let the kernel execute it."""
-        self._answer(0, 0, CONTINUE)
-
-    def end(self, result: int) -> None:
-        """Let it return `result`, which is negative for an error."""
-        self._answer(max(result, 0), min(result, 0), 0)
-
-    def _answer(self, value: int, error: int, flags: int) -> None:
-        with contextlib.suppress(OSError):  # a signal has interrupted it
-            fcntl.ioctl(self.listener, SEND, ANSWER.pack(self.id, value, error, flags))
-
-
-def receive(listener: int) -> Call | None:
-    """Return the next call; None if it was interrupted meanwhile."""
-    buffer = bytearray(CALL.size)
-    try:
-        fcntl.ioctl(listener, RECEIVE, buffer)
-    except OSError:
-        return None
-    number, thread, _, which, architecture, instruction = CALL.unpack(buffer)[:6]
-    return Call(listener, number, thread, which, architecture, instruction, SIGNED.unpack(buffer[-SIGNED.size :]))
 
 
 def filter_steps(*, skips: bool, syncs: bool) -> list[Instruction]:

@@ -17,7 +17,7 @@ import threading
 import time
 from typing import TYPE_CHECKING, NamedTuple
 
-from capsize.cluster.agent.clocks.calls import ABSOLUTE, FUTEX, FUTEX_REALTIME, NANOSLEEP, X86_64, Call
+from capsize.cluster.agent.clocks.calls import ABSOLUTE, FUTEX, FUTEX_REALTIME, NANOSLEEP, X86_64
 from capsize.cluster.agent.clocks.offsets import MONOTONIC, REALTIME, STEADY_CLOCKS, WALL_CLOCKS, SharedOffsets
 from capsize.cluster.agent.clocks.tracee import (
     CALL_LENGTH,
@@ -29,6 +29,7 @@ from capsize.cluster.agent.clocks.tracee import (
     read_time_ns,
 )
 from capsize.cluster.agent.host import read_text
+from capsize.cluster.disk.sync_calls import Call
 
 if TYPE_CHECKING:
     from _thread import LockType

@@ -1,5 +1,5 @@
 """Shifted clocks through libfaketime. It alone can change the speed of timers, and it works on any processor."""
-# ruff: noqa: PTH105, PTH108, PTH110, PTH118, PTH123, PTH207 (paths are strings here)
+# ruff: noqa: PTH105, PTH108, PTH118, PTH123, PTH207 (paths are strings here)
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ import time
 
 from capsize.cluster.agent.clocks.programs import why_not_preloaded
 from capsize.cluster.agent.host import TOOLS_ENV, RequestError
-from capsize.cluster.agent.process_table import stat_of
+from capsize.cluster.agent.process_table import runs
 from capsize.cluster.agent.results import ClockReading, count_steps
 
 CHANGED_WITHIN_S = 0.02
@@ -36,6 +36,7 @@ class FaketimeClock:
     def __init__(self, folder: str) -> None:
         self.file = os.path.join(folder, "clock")
         self.copy = os.path.join(folder, "libfaketime.so")
+        self.uploaded = self.copy + ".put"
         self.library = ""
         self.monotonic = False
         self.offset_s, self.rate = 0.0, 1.0
@@ -48,15 +49,8 @@ class FaketimeClock:
 
     def find(self) -> str:
         """Return the path of the library, installed here or uploaded by the controller; "" if there is none."""
-        for folder in self.LIBRARY_FOLDERS:
-            for path in sorted(glob.glob(os.path.join(folder, "libfaketimeMT.so.1"))):
-                return path
-        uploaded = self.copy + ".put"
-        return uploaded if os.path.exists(uploaded) else ""
-
-    def missing_library(self) -> tuple[str, str] | None:
-        """Return where the controller can upload the library, and for which processor; None if it is here."""
-        return None if self.find() else (self.copy + ".put", os.uname().machine)
+        patterns = [*(f"{folder}/libfaketimeMT.so.1" for folder in self.LIBRARY_FOLDERS), glob.escape(self.uploaded)]
+        return next((path for pattern in patterns for path in sorted(glob.glob(pattern))), "")
 
     def prepare(self, monotonic: bool) -> None:
         """Let the next start of the system load the library."""
@@ -92,9 +86,8 @@ class FaketimeClock:
             "FAKETIME_NO_CACHE": "1",
             "NO_FAKE_STAT": "1",
         }
-        if (
-            not self.monotonic
-        ):  # the second keeps waits by the monotonic clock exact, such as Python's for its interpreter lock
+        if not self.monotonic:
+            # The second keeps waits by the monotonic clock exact, such as Python's for its interpreter lock.
             environment.update(FAKETIME_DONT_FAKE_MONOTONIC="1", FAKETIME_FORCE_MONOTONIC_FIX="0")
         return environment
 
@@ -143,7 +136,7 @@ class FaketimeClock:
 
     def sweep(self) -> None:
         """Remove the shared memory that libfaketime leaves behind for processes that have ended."""
-        for pid in [pid for pid in self.pids if not ((stat := stat_of(pid)) and stat.state not in "ZX")]:
+        for pid in [pid for pid in self.pids if not runs(pid)]:
             self.pids.remove(pid)
             remove_shared_clock(pid)
             if self.reading_as is not None and self.reading_as[0] == pid:

@@ -45,9 +45,9 @@ class Clock:
         return self._is_set or self._strobe is not None
 
     @request()
-    def missing_library(self) -> tuple[str, str] | None:
-        """Return where the controller can upload libfaketime, and for which processor; None if it is here."""
-        return self.faketime.missing_library()
+    def missing_library(self) -> str | None:
+        """Return where the controller can upload libfaketime; None if it is here."""
+        return None if self.faketime.find() else self.faketime.uploaded
 
     @request()
     def why_no_vdso(self) -> str:

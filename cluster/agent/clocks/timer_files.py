@@ -9,9 +9,10 @@ import os
 import struct
 from typing import TYPE_CHECKING
 
-from capsize.cluster.agent.clocks.calls import TIMERFD_SETTIME, Call
+from capsize.cluster.agent.clocks.calls import TIMERFD_SETTIME
 from capsize.cluster.agent.clocks.tracee import read_memory, write_memory
-from capsize.cluster.agent.host import read_text
+from capsize.cluster.agent.host import libc, read_text
+from capsize.cluster.disk.sync_calls import Call
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -89,7 +90,4 @@ def _field(path: str, name: str) -> int:
 
 
 def _call(*words: int) -> int:
-    result = ctypes.CDLL(None, use_errno=True).syscall(*map(ctypes.c_long, words))
-    if result < 0:
-        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
-    return int(result)
+    return libc("syscall", *map(ctypes.c_long, words))

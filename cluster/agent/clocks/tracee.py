@@ -13,9 +13,8 @@ import os
 import signal
 import struct
 import sys
-from typing import Any
 
-from capsize.cluster.agent.host import read_text
+from capsize.cluster.agent.host import libc, opened, read_text
 from capsize.cluster.agent.polling import attempts
 from capsize.cluster.agent.process_table import stat_of
 
@@ -33,14 +32,12 @@ REGISTERS = (
     "rip", "cs", "eflags", "rsp", "ss", "fs_base", "gs_base", "ds", "es", "fs", "gs",
 )  # fmt: skip
 ARGUMENTS = ("rdi", "rsi", "rdx", "r10", "r8", "r9")
-RESTART_CALL, RESTART_WITHOUT_HANDLER, RESTART_BLOCK = -512, -514, -516
+RESTART_WITHOUT_HANDLER, RESTART_BLOCK = -514, -516
 """The results of an interrupted system call that the kernel will continue."""
 RESTARTED = 219
 """The number of the system call by which it continues one after `RESTART_BLOCK`."""
 CALL_LENGTH = 2
 TIME = struct.Struct("=qq")
-
-_LIBRARY = ctypes.CDLL(None, use_errno=True)
 
 
 class Registers(ctypes.Structure):
@@ -163,18 +160,13 @@ class Tracee:
         return self.status if self.status < AT_SYSTEM_CALL else 0
 
     def _request(self, request: int, address: int = 0, data: int = 0) -> None:
-        words: list[Any] = [ctypes.c_long(value) for value in (request, self.thread, address, data)]
-        if _LIBRARY.ptrace(*words) < 0:
-            raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+        libc("ptrace", *map(ctypes.c_long, (request, self.thread, address, data)))
 
 
 def read_memory(thread: int, address: int, size: int) -> bytes:
     """Read the memory of a thread, which need not be traced. Raises OSError."""
-    memory = os.open(f"/proc/{thread}/mem", os.O_RDONLY)
-    try:
+    with opened(f"/proc/{thread}/mem", os.O_RDONLY) as memory:
         data = os.pread(memory, size, address)
-    finally:
-        os.close(memory)
     if len(data) < size:
         raise OSError(errno.EFAULT, os.strerror(errno.EFAULT))
     return data
@@ -182,11 +174,8 @@ def read_memory(thread: int, address: int, size: int) -> bytes:
 
 def write_memory(thread: int, address: int, data: bytes) -> None:
     """Write into writable memory of a thread. Raises OSError."""
-    memory = os.open(f"/proc/{thread}/mem", os.O_WRONLY)
-    try:
+    with opened(f"/proc/{thread}/mem", os.O_WRONLY) as memory:
         os.pwrite(memory, data, address)
-    finally:
-        os.close(memory)
 
 
 def read_time_ns(thread: int, address: int) -> int:

@@ -154,35 +154,30 @@ class VdsoClock:
                         sources.register(array.array("i", data)[0], select.POLLIN)
                     self.deadlines.next_due_s = 0.0
                 elif events & select.POLLIN:
-                    if (call := calls.receive(source)) is not None:
-                        self._take(call)
+                    self._take(source)
                 elif events & select.POLLHUP:  # its last process has ended
                     sources.unregister(source)
                     os.close(source)
             if self.deadlines.next_due_s <= time.monotonic():
                 self.deadlines.end_due()
 
-    def _take(self, call: calls.Call) -> None:
+    def _take(self, listener: int) -> None:
+        try:
+            call = sync_calls.receive(listener)
+        except OSError:  # a signal has interrupted it
+            return
         number = call.number if call.architecture == calls.X86_64 else None
         if number in (calls.FUTEX, calls.CLOCK_NANOSLEEP, calls.NANOSLEEP):
             self.deadlines.begin(call)
         elif number == calls.TIMERFD_SETTIME:
             with self.changing:
                 timer_files.set_deadline(call, self.offsets)
-        else:
-            slow = self._execute_program if number in (calls.EXECVE, calls.EXECVEAT) else self._sync
-            threading.Thread(target=slow, args=(call,), daemon=True).start()
+        elif number in (calls.EXECVE, calls.EXECVEAT):
+            threading.Thread(target=self._execute_program, args=(call,), daemon=True).start()
+        elif (disk := self._disk) is not None:  # only then does the filter have the calls that sync
+            threading.Thread(target=sync_calls.execute, args=(call, disk.mount_point, disk.sync), daemon=True).start()
 
-    def _sync(self, call: calls.Call) -> None:
-        assert self._disk is not None
-        which = (call.architecture, call.number)
-        result = sync_calls.execute(call.thread, which, call.arguments[0], self._disk.mount_point, self._disk.sync)
-        if result is None:
-            call.proceed()
-        else:
-            call.end(result)
-
-    def _execute_program(self, call: calls.Call) -> None:
+    def _execute_program(self, call: sync_calls.Call) -> None:
         """Let an `execve` proceed, and stop the new program before its first instruction to give it the clocks."""
         with self.tracing, contextlib.ExitStack() as stack:
             if not call.is_waiting():

@@ -18,6 +18,7 @@ import random
 import shutil
 import stat
 import zlib
+from collections.abc import Callable
 from typing import Any
 
 from capsize.cluster.agent.files import empty
@@ -35,15 +36,16 @@ MARKED = 256
 
 def content_size(path: str) -> int:
     """Return the size of a file without the zeros at its end."""
-    end = os.path.getsize(path)
+    return _last_end(path, os.path.getsize(path), lambda block: len(block.rstrip(b"\0")))
+
+
+def _last_end(path: str, before: int, end_in: Callable[[bytes], int]) -> int:
+    """Search a file backwards from the offset `before`. `end_in` returns an offset in a block, or 0 to go on."""
     with open(path, "rb") as file:
-        while end > 0:
-            start = max(0, end - BLOCK)
-            file.seek(start)
-            kept = file.read(end - start).rstrip(b"\0")
-            if kept:
-                return start + len(kept)
-            end = start
+        for end in range(before, 0, -BLOCK):
+            start = file.seek(max(0, end - BLOCK))
+            if length := end_in(file.read(end - start)):
+                return start + length
     return 0
 
 
@@ -107,16 +109,7 @@ def end_of_lines(trace: str) -> int:
     """Return the offset after the last complete line of a trace, which may end in zeros."""
     if not os.path.exists(trace):
         return 0
-    end = content_size(trace)
-    with open(trace, "rb") as file:
-        while end > 0:
-            start = max(0, end - BLOCK)
-            file.seek(start)
-            line = file.read(end - start).rfind(b"\n")
-            if line >= 0:
-                return start + line + 1
-            end = start
-    return 0
+    return _last_end(trace, content_size(trace), lambda block: block.rfind(b"\n") + 1)
 
 
 def set_aside(trace: str, end: int) -> None:

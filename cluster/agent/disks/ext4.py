@@ -15,7 +15,7 @@ import time
 from typing import Any
 
 from capsize.cluster.agent.disks.base import NO_DISK, UNMOUNTED_WITHIN_S, Disk
-from capsize.cluster.agent.host import RequestError, libc, run
+from capsize.cluster.agent.host import RequestError, libc, opened, run
 from capsize.cluster.agent.process import Process
 
 FIFREEZE = 0xC0045877
@@ -33,6 +33,13 @@ LOOP_MARK = b"capsize:"
 LO_FLAGS_AUTOCLEAR = 4
 MS_NOATIME = 1024
 DISK_MB = 256
+
+
+def make_node(device: str) -> None:
+    """Create the file of a loop device if it is missing: a container and its host have separate ones."""
+    if not os.path.exists(device):
+        with contextlib.suppress(FileExistsError):
+            os.mknod(device, 0o660 | 0o060000, os.makedev(7, int(device[len("/dev/loop") :])))
 
 
 class Ext4Disk(Disk):
@@ -72,11 +79,8 @@ class Ext4Disk(Disk):
         image = os.open(self.image, os.O_RDWR | os.O_CLOEXEC)
         try:
             for attempt in range(200):
-                number = fcntl.ioctl(control, LOOP_CTL_GET_FREE)
-                path = f"/dev/loop{number}"
-                if not os.path.exists(path):
-                    with contextlib.suppress(FileExistsError):
-                        os.mknod(path, 0o660 | 0o060000, os.makedev(7, number))
+                path = f"/dev/loop{fcntl.ioctl(control, LOOP_CTL_GET_FREE)}"
+                make_node(path)
                 loop = os.open(path, os.O_RDWR | os.O_CLOEXEC)
                 try:
                     fcntl.ioctl(loop, LOOP_SET_FD, image)
@@ -130,31 +134,25 @@ class Ext4Disk(Disk):
                     else:
                         time.sleep(0.01)
 
-    def ioctl(self, request: int, argument: int = 0) -> None:
+    def ioctl(self, request: int, argument: int = 0, *, done_before: int | None = None) -> None:
+        """Send a request to the file system. The error number `done_before` means that nothing had to change."""
         if not self.mounted:
             raise RequestError(NO_DISK)
-        root = os.open(self.mount_point, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         try:
-            fcntl.ioctl(root, request, struct.pack("=i", argument))
-        finally:
-            os.close(root)
+            with opened(self.mount_point, os.O_RDONLY | os.O_DIRECTORY) as root:
+                fcntl.ioctl(root, request, struct.pack("=i", argument))
+        except OSError as error:
+            if error.errno != done_before:
+                raise
 
     def freeze(self) -> None:
         with self.lock:
-            try:
-                self.ioctl(FIFREEZE)
-            except OSError as error:
-                if error.errno != errno.EBUSY:
-                    raise
+            self.ioctl(FIFREEZE, done_before=errno.EBUSY)
             self.frozen = True
 
     def thaw_now(self) -> None:
         with self.lock:
-            try:
-                self.ioctl(FITHAW)
-            except OSError as error:
-                if error.errno != errno.EINVAL:
-                    raise
+            self.ioctl(FITHAW, done_before=errno.EINVAL)
             self.frozen = False
 
     def thaw(self) -> None:
@@ -195,13 +193,9 @@ class Ext4Disk(Disk):
 
     def settle(self, since_ns: int = 0) -> None:
         with self.lock:
-            if not self.mounted or self.dead or self.frozen:  # a freeze has synced everything
-                return
-            root = os.open(self.mount_point, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
-            try:
-                libc("syncfs", root)
-            finally:
-                os.close(root)
+            if self.mounted and not self.dead and not self.frozen:  # a freeze has synced everything
+                with opened(self.mount_point, os.O_RDONLY | os.O_DIRECTORY) as root:
+                    libc("syncfs", root)
 
     def fill(self) -> int:
         """Use up all free space with one file."""
@@ -209,9 +203,8 @@ class Ext4Disk(Disk):
             raise RequestError("a frozen disk cannot be filled")
         if sys.platform != "linux":
             raise RequestError("ext4 disks need Linux")
-        filler = os.open(self.filler, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC, 0o600)
-        end = os.fstat(filler).st_size
-        try:
+        with opened(self.filler, os.O_WRONLY | os.O_CREAT, 0o600) as filler:
+            end = os.fstat(filler).st_size
             for step in (16 << 20, 1 << 20, 64 << 10, 4 << 10):
                 while True:
                     try:
@@ -222,8 +215,6 @@ class Ext4Disk(Disk):
                         break
                     end += step
             os.fsync(filler)
-        finally:
-            os.close(filler)
         return end
 
     @property

@@ -10,7 +10,7 @@ import os
 import subprocess
 from typing import Any
 
-from capsize.cluster.agent.host import MS_REC, libc, read_text
+from capsize.cluster.agent.host import MS_REC, libc, opened, read_text, write_text
 
 LINKS = 40
 """The limit for symbolic links in one path, as in Linux."""
@@ -63,9 +63,8 @@ def sync_tree(top: str) -> None:
     for folder, _, names in os.walk(top):
         files = (os.path.join(folder, name) for name in names)
         for path in (*(file for file in files if os.path.isfile(file) and not os.path.islink(file)), folder):
-            handle = os.open(path, os.O_RDONLY)
-            os.fsync(handle)
-            os.close(handle)
+            with opened(path, os.O_RDONLY) as handle:
+                os.fsync(handle)
 
 
 def mount_root(launch: dict[str, Any], *, own_pids: bool) -> None:
@@ -132,5 +131,4 @@ def within(root: str, path: str) -> str:
 
 def write(path: str, text: str) -> None:
     os.makedirs(os.path.dirname(path), exist_ok=True)
-    with open(path, "w") as file:
-        file.write(text)
+    write_text(path, text)

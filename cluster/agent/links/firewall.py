@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 import contextlib
-import socket
-import sys
 import zlib
-from pathlib import Path
 from typing import Any
 
 from capsize.cluster.agent.host import RequestError, run
 from capsize.cluster.agent.launch import Helper, command
+from capsize.cluster.agent.listeners import connections
 from capsize.cluster.agent.protocol import request
 
 SHAPER_QUEUE = 7199
@@ -19,10 +17,6 @@ SHAPER_QUEUE = 7199
 def chain_of(label: str) -> str:
     """Return the name of a run's iptables chain; capsize changes no other rule, except for one jump to this chain."""
     return f"CAPSIZE-{zlib.crc32(label.encode()):08x}"
-
-
-ESTABLISHED = "01"
-"""The state of a connection in /proc/net/tcp."""
 
 
 class Firewall:
@@ -98,7 +92,8 @@ class Firewall:
         self.severed += [
             f"-s {peer} -p tcp --sport {peer_port} --dport {own_port}"
             for peer in sorted({*severed} - {*sources})
-            for _, peer_port, own_port in _connections({peer, self.fixed.get(peer, peer)})
+            for address, peer_port, own_port in connections()
+            if address in (peer, self.fixed.get(peer))
         ]
         self.apply(list(sources), self.shapes)
 
@@ -156,28 +151,3 @@ class Firewall:
             run(["iptables", "-w", "-F", self.chain])
             run(["iptables", "-w", "-X", self.chain])
             self.drops, self.severed, self.shapes, self.restricted, self.ready = [], [], {}, ("", []), False
-
-
-def _connections(peers: set[str]) -> list[tuple[str, int, int]]:
-    """Return the peer, its port and our port for each established TCP connection with one of `peers`."""
-    connections: list[tuple[str, int, int]] = []
-    for table in ("tcp", "tcp6") if peers else ():
-        with contextlib.suppress(FileNotFoundError):  # a kernel without IPv6
-            connections += established(Path("/proc/net", table).read_text())
-    return [connection for connection in connections if connection[0] in peers]
-
-
-def established(table: str) -> list[tuple[str, int, int]]:
-    """Return the IPv4 peer, its port and our port for each established connection in /proc/net/tcp or tcp6.
-
-    >>> established("sl local remote st\\n0: 020011AC:094C 030011AC:A1B2 01\\n1: 020011AC:094C 00000000:0000 0A")
-    [('172.17.0.3', 41394, 2380)]
-    """
-    connections: list[tuple[str, int, int]] = []
-    for line in table.splitlines()[1:]:
-        _, local, remote, state = line.split()[:4]
-        address, port = remote.split(":")
-        if state == ESTABLISHED:  # a dual-stack socket has the IPv4 address in its last word
-            peer = socket.inet_ntoa(int(address[-8:], 16).to_bytes(4, sys.byteorder))
-            connections.append((peer, int(port, 16), int(local.split(":")[1], 16)))
-    return connections

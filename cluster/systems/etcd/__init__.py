@@ -21,7 +21,7 @@ from typing import Any
 from capsize.cluster.client import Client
 from capsize.cluster.fetch.executables import why_unfit
 from capsize.cluster.fetch.platforms import this_machine
-from capsize.cluster.fetch.versions import is_before, is_release, version_option
+from capsize.cluster.fetch.versions import is_older, is_release, version_option
 from capsize.cluster.node import Command, Node
 from capsize.cluster.protocols.http_client import HttpClient, HttpStatusError, get_json
 from capsize.cluster.simulated_libraries import etcd_raft
@@ -218,7 +218,7 @@ class Etcd(System):
         if self._starts_alone(node):
             argv.append("--force-new-cluster")
         env = {"ETCD_BCRYPT_COST": "4"}  # the least; by default, logins would take most of the CPU
-        if is_before(self.version, 3, 5):
+        if is_older(self.version, "3.5"):
             env["ETCD_UNSUPPORTED_ARCH"] = "arm64"  # else it exits on arm64
         return Command(tuple(argv if self.fsync else [*argv, "--unsafe-no-fsync"]), env)
 
@@ -341,7 +341,7 @@ class Etcd(System):
     def _add_learner(self, through: Node, node: Node) -> None:
         name = node.name
         _, urls = self._entries.get(name, ("", [_peer_url(node)]))
-        learner = {} if is_before(self.release(through), 3, 4) else {"isLearner": True}
+        learner = {} if is_older(self.release(through), "3.4") else {"isLearner": True}
         answer = self._gateway.post(through, "cluster/member/add", {"peerURLs": urls, **learner}, timeout_s=5.0)
         self._joining[name] = self._initial_cluster(answer["members"])
         if learner:
@@ -466,7 +466,7 @@ class Etcd(System):
         done = node.run([node.python, f"{node.install_dir}/etcd_wal.py", node.data_dir])
         if done.code:
             raise AdapterError(f"{node.name}: cannot read the write-ahead log: {done.err.strip()[-200:]}")
-        return tuple(json.loads(done.out)["entries"])
+        return tuple(json.loads(done.out))
 
 
 def _member(node: Node) -> str:

@@ -96,7 +96,7 @@ class EtcdClient(Client):
                 held = _versioned(answer)
                 return Reply(held.value, self._meta(answer, held.revision))
             case "write" | "put":
-                put = {"key": _text(op.key), "value": _text(op.value, self.value_bytes)}
+                put = self._entry(op.key, op.value)
                 number = next(self.writes)
                 if self.refusals and number % 3 == 0:
                     return Reply(None, self._meta(self.refused(put)))
@@ -167,8 +167,7 @@ class EtcdClient(Client):
         """Read the member's local data, then confirm in a transaction that the key still has that revision."""
         for _ in range(TRIES):
             local = _versioned(self._range(key, serializable=True))
-            compare = {"key": _text(key), "target": "MOD", "mod_revision": str(local.revision)}
-            answer = self._ask("/v3/kv/txn", {"compare": [compare]})
+            answer = self._ask("/v3/kv/txn", {"compare": [_has_revision(key, local.revision)]})
             if answer.get("succeeded"):
                 return Reply(local.value, self._meta(answer, local.revision))
         raise DefiniteError(f"the key changed {TRIES} times before its value could be confirmed")
@@ -179,9 +178,7 @@ class EtcdClient(Client):
 
     def write_if(self, key: Value, value: Value, revision: int) -> Mapping[str, Value] | None:
         """Write if the key still has this revision; return None if it does not."""
-        compare = {"key": _text(key), "target": "MOD", "mod_revision": str(revision)}
-        answer = self._txn(compare, key, value)
-        return self._meta(answer) if answer.get("succeeded") else None
+        return self.write_all_if({key: value}, {key: revision})
 
     def latest_of(self, keys: Sequence[Value]) -> tuple[Sequence[Versioned], Mapping[str, Value]]:
         """Read all keys at the same revision."""
@@ -191,17 +188,7 @@ class EtcdClient(Client):
 
     def write_all_if(self, changed: Mapping[Value, Value], held: Mapping[Value, int]) -> Mapping[str, Value] | None:
         """Write all `changed` keys if every key in `held` still has its revision; return None if not."""
-        body = {
-            "compare": [
-                {"key": _text(key), "target": "MOD", "mod_revision": str(revision)} for key, revision in held.items()
-            ],
-            "success": [
-                {"request_put": {"key": _text(key), "value": _text(value, self.value_bytes)}}
-                for key, value in changed.items()
-            ],
-            "failure": [],
-        }
-        answer = self._ask("/v3/kv/txn", body)
+        answer = self._put_if([_has_revision(key, revision) for key, revision in held.items()], changed)
         return self._meta(answer) if answer.get("succeeded") else None
 
     def _cas(self, op: Invocation) -> Reply:
@@ -210,12 +197,15 @@ class EtcdClient(Client):
         compare = {"key": _text(op.key), "target": "VALUE", "value": _text(old, self.value_bytes)}
         if old is None:
             compare = {"key": _text(op.key), "target": "CREATE", "create_revision": "0"}
-        answer = self._txn(compare, op.key, new)
+        answer = self._put_if([compare], {op.key: new})
         return Reply(bool(answer.get("succeeded", False)), self._meta(answer))
 
-    def _txn(self, compare: Mapping[str, str], key: Value, value: Value) -> Any:
-        put = {"request_put": {"key": _text(key), "value": _text(value, self.value_bytes)}}
-        return self._ask("/v3/kv/txn", {"compare": [compare], "success": [put], "failure": []})
+    def _put_if(self, comparisons: Sequence[Mapping[str, str]], values: Mapping[Value, Value]) -> Any:
+        puts = [{"request_put": self._entry(key, value)} for key, value in values.items()]
+        return self._ask("/v3/kv/txn", {"compare": comparisons, "success": puts, "failure": []})
+
+    def _entry(self, key: Value, value: Value) -> dict[str, str]:
+        return {"key": _text(key), "value": _text(value, self.value_bytes)}
 
     def _range(self, key: Value, *, serializable: bool, at: Value = 0) -> Any:
         """Read a key, now or at an earlier revision `at`."""
@@ -254,6 +244,10 @@ def _last_keys(entries: Sequence[Mapping[str, str]]) -> tuple[Mapping[str, str],
     if fitting >= len(entries):
         return ALL_KEYS, entries
     return {**ALL_KEYS, "key": entries[-fitting]["key"]}, entries[-fitting:]
+
+
+def _has_revision(key: Value, revision: int) -> dict[str, str]:
+    return {"key": _text(key), "target": "MOD", "mod_revision": str(revision)}
 
 
 def _versioned(answer: Any) -> Versioned:

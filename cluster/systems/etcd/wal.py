@@ -1,8 +1,7 @@
 """Prints the Raft log of a stopped etcd (3.4, 3.5) as JSON, from its write-ahead log. Runs on the node.
 
     python3 etcd_wal.py FOLDER        # DATA_DIR/member/wal, or a folder with one etcd's data somewhere below
-    {"entries": [{"index": 4, "term": 2, "kind": "normal", "digest": "…"}, …],
-     "term": 2, "vote": "8e9e05c52164694d", "commit": 9, "torn": false}
+    [{"index": 4, "term": 2, "kind": "normal", "digest": "…"}, …]
 
 It uses only the standard library. The format (etcd's server/storage/wal):
 
@@ -26,7 +25,7 @@ import struct
 import sys
 from collections.abc import Iterator
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any
 
 METADATA, ENTRY, STATE, CRC, SNAPSHOT = 1, 2, 3, 4, 5
 KINDS = {0: "normal", 1: "configuration", 2: "configuration"}
@@ -38,69 +37,24 @@ class Damaged(Exception):
     """A record is damaged, and it is not an incomplete last one."""
 
 
-class Record(NamedTuple):
-    """One record with a correct checksum."""
-
-    kind: int
-    data: bytes
-
-
-class Entry(NamedTuple):
-    """One entry of the log."""
-
-    index: int  # type: ignore[assignment]  # hides tuple.index
-    term: int
-    kind: str
-    digest: str
-
-
-class RaftLog:
-    """The Raft log and the hard state; `torn` if the last record is incomplete."""
-
-    def __init__(self) -> None:
-        self.entries: list[Entry] = []
-        self.term = self.vote = self.commit = 0
-        self.torn = False
-
-    def apply(self, record: Record) -> None:
-        if record.kind not in (ENTRY, STATE, SNAPSHOT):
-            return
-        fields = parse(record.data)
-        if record.kind == ENTRY:
-            index = _number(fields, 3)
-            self.cut(index - 1)
-            kind, data = _number(fields, 1), _bytes(fields, 4)
-            digest = hashlib.blake2b(bytes([kind]) + data, digest_size=8).hexdigest()
-            self.entries.append(Entry(index, _number(fields, 2), KINDS.get(kind, str(kind)), digest))
-        elif record.kind == STATE:
-            self.term, self.vote, self.commit = (_number(fields, tag) for tag in (1, 2, 3))
-        else:
-            self.snapshot(_number(fields, 1), _number(fields, 2))
-
-    def cut(self, last: int) -> None:
-        """Drop every entry after `last`."""
-        while self.entries and self.entries[-1].index > last:
-            self.entries.pop()
-
-    def snapshot(self, index: int, term: int) -> None:
-        """Clear the log for a snapshot of an entry that it does not have, unless all its entries are later."""
-        if self.entries and index < self.entries[0].index:
-            return
-        if not any(entry.index == index and entry.term == term for entry in reversed(self.entries)):
-            self.entries.clear()
-
-
-def read_log(folder: Path) -> RaftLog:
-    """Return the log in a folder of segments; raises Damaged or OSError."""
-    log = RaftLog()
-    segments = sorted(folder.glob("*.wal"))
-    checksum = 0
-    for segment in segments:
-        frames = Frames(written(segment), checksum, last=segment == segments[-1], name=segment.name)
-        for record in frames:
-            log.apply(record)
-        checksum, log.torn = frames.checksum, frames.torn
-    return log
+def read_log(folder: Path) -> list[dict[str, Any]]:
+    """Return the entries of the log in a folder of segments; raises Damaged or OSError."""
+    entries: list[dict[str, Any]] = []
+    for kind, data in _records(sorted(folder.glob("*.wal"))):
+        if kind == ENTRY:
+            fields = parse(data)
+            entry_kind, term, index = (_number(fields, tag) for tag in (1, 2, 3))
+            while entries and entries[-1]["index"] >= index:
+                entries.pop()
+            digest = hashlib.blake2b(bytes([entry_kind]) + _bytes(fields, 4), digest_size=8).hexdigest()
+            name = KINDS.get(entry_kind, str(entry_kind))
+            entries.append({"index": index, "term": term, "kind": name, "digest": digest})
+        elif kind == SNAPSHOT and entries:
+            index, term = (_number(parse(data), tag) for tag in (1, 2))
+            is_held = any(entry["index"] == index and entry["term"] == term for entry in reversed(entries))
+            if index >= entries[0]["index"] and not is_held:
+                entries.clear()
+    return entries
 
 
 def written(segment: Path) -> bytes:
@@ -117,52 +71,38 @@ def written(segment: Path) -> bytes:
         return file.read(end)
 
 
-class Frames:
-    """Iterates over the records of one segment; `checksum` and `torn` then describe its end."""
-
-    def __init__(self, data: bytes, checksum: int, *, last: bool, name: str) -> None:
-        self.data = data
-        self.checksum = checksum
-        self.last = last
-        self.name = name
-        self.torn = False
-
-    def __iter__(self) -> Iterator[Record]:
-        data, offset = self.data, 0
+def _records(segments: list[Path]) -> Iterator[tuple[int, bytes]]:
+    """Yield the type and the data of each record; raises Damaged."""
+    checksum = 0
+    for segment in segments:
+        data, offset = written(segment), 0
         while offset + LENGTH.size <= len(data):
             (word,) = LENGTH.unpack_from(data, offset)
             if word == 0:
                 if data.count(0, offset) < len(data) - offset:  # `count` is fast: there are megabytes of zeros
-                    raise Damaged(f"{self.name}: zeros at byte {offset}, and more data after them")
-                return
+                    raise Damaged(f"{segment.name}: zeros at byte {offset}, and more data after them")
+                break
             length, padding = word & ((1 << 56) - 1), (word >> 56) & 0x7 if word >> 63 else 0
             start, end = offset + LENGTH.size, offset + LENGTH.size + length
-            record = self._checked(data[start:end]) if end <= len(data) else None
+            record = _checked(data[start:end], checksum) if end <= len(data) else None
             if record is None:
-                if not self.last or data.count(0, end + padding) < len(data) - end - padding:
-                    raise Damaged(f"{self.name}: the record at byte {offset} is damaged")
-                self.torn = True
+                if segment != segments[-1] or data.count(0, end + padding) < len(data) - end - padding:
+                    raise Damaged(f"{segment.name}: the record at byte {offset} is damaged")
                 return
-            yield record
+            kind, checksum, content = record
+            yield kind, content
             offset = end + padding
 
-    def _checked(self, raw: bytes) -> Record | None:
-        """Return the record, or None if its checksum is wrong."""
-        try:
-            fields = parse(raw)
-            kind, checksum, data = _number(fields, 1), _number(fields, 2), _bytes(fields, 3)
-        except (Damaged, TypeError):
-            return None
-        if kind == CRC:
-            if self.checksum not in (0, checksum):
-                return None
-            self.checksum = checksum
-            return Record(kind, data)
-        expected = crc32c(data, self.checksum)
-        if checksum != expected:
-            return None
-        self.checksum = expected
-        return Record(kind, data)
+
+def _checked(raw: bytes, before: int) -> tuple[int, int, bytes] | None:
+    """Return the type, checksum and data of a record; None if its checksum does not follow from the one `before`."""
+    try:
+        fields = parse(raw)
+        kind, checksum, data = _number(fields, 1), _number(fields, 2), _bytes(fields, 3)
+    except (Damaged, TypeError):
+        return None
+    is_intact = before in (0, checksum) if kind == CRC else checksum == crc32c(data, before)
+    return (kind, checksum, data) if is_intact else None
 
 
 # -- the part of protobuf that is needed ------------------------------------------------------------------------------
@@ -239,12 +179,11 @@ def crc32c(data: bytes, before: int = 0) -> int:
 
 def main(argv: list[str]) -> int:
     try:
-        log = read_log(next(Path(argv[1]).rglob("member/wal"), Path(argv[1])))
+        entries = read_log(next(Path(argv[1]).rglob("member/wal"), Path(argv[1])))
     except (Damaged, OSError) as problem:
         print(problem, file=sys.stderr)  # noqa: T201 (this is a program)
         return 1
-    facts = {"term": log.term, "vote": f"{log.vote:x}", "commit": log.commit, "torn": log.torn}
-    print(json.dumps({"entries": [entry._asdict() for entry in log.entries], **facts}))  # noqa: T201
+    print(json.dumps(entries))  # noqa: T201
     return 0
 
 

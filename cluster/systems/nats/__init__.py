@@ -14,16 +14,16 @@ import copy
 import json
 import re
 import threading
-import time
 from collections.abc import Collection, Mapping
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from capsize.cluster.agent.polling import attempts
 from capsize.cluster.client import Client
 from capsize.cluster.fetch.versions import is_older, require_at_least, version_option
 from capsize.cluster.groups import in_group
-from capsize.cluster.node import Command, Node
+from capsize.cluster.node import Command, Node, address_text
 from capsize.cluster.protocols.http_client import HttpStatusError, get_json
 from capsize.cluster.system import (
     MAP_WORKLOADS,
@@ -176,15 +176,17 @@ class Nats(System):
         Servers learn each other's addresses by gossip. So each advertises the address at which others reach it: on the
         local backend, the proxy's.
         """
-        routes = [f'"nats-route://{_address(peer.reach("peer", frm=node))}"' for peer in self.nodes if peer is not node]
-        advertised = _address(node.reach("peer", frm=node))
+        routes = [
+            f'"nats-route://{address_text(peer.reach("peer", frm=node))}"' for peer in self.nodes if peer is not node
+        ]
+        advertised = address_text(node.reach("peer", frm=node))
         sync = "" if self.sync_interval == "default" else f"  sync_interval: {self.sync_interval}\n"
         return (
             f"server_name: {node.name}\n"
-            f"listen: {json.dumps(_address(node.listen('client')))}\n"
-            f"http: {json.dumps(_address(node.listen('monitor')))}\n"
+            f"listen: {json.dumps(address_text(node.listen('client')))}\n"
+            f"http: {json.dumps(address_text(node.listen('monitor')))}\n"
             f"jetstream {{\n  store_dir: {json.dumps(node.data_dir + '/nats')}\n{sync}}}\n"
-            f"cluster {{\n  name: capsize\n  listen: {json.dumps(_address(node.listen('peer')))}\n"
+            f"cluster {{\n  name: capsize\n  listen: {json.dumps(address_text(node.listen('peer')))}\n"
             f"  no_advertise: true\n  advertise: {json.dumps(advertised)}\n  routes: [{', '.join(routes)}]\n}}\n"
         )
 
@@ -330,13 +332,12 @@ class Nats(System):
         A server that ends before it has dropped old values never does: it skips such requests when it recovers
         (nats-io/nats-server#8490).
         """
-        goal, until = 0, time.monotonic() + APPLIED_WITHIN_S
-        while time.monotonic() < until:
+        goal = 0
+        for _ in attempts(APPLIED_WITHIN_S):
             applied = [each.applied_index or 0 for each in map(self._status_in_stream, self.nodes) if each.role] or [0]
             goal = goal or max(applied)
             if min(applied) >= goal:
                 return
-            time.sleep(0.05)
         raise AdapterError(f"after {APPLIED_WITHIN_S:g} s some servers had not dropped the old values")
 
     def replica(self, node: Node, at: int | None) -> tuple[int, str]:
@@ -397,7 +398,3 @@ def _streams_on(node: Node) -> list[dict[str, Any]]:
     """Return the details of each stream of which this server has a copy."""
     answer = get_json(node.reach("monitor"), "/jsz?acc=%24G&streams=true", timeout_s=3.0)
     return [stream for account in answer.get("account_details", ()) for stream in account.get("stream_detail", ())]
-
-
-def _address(address: tuple[str, int]) -> str:
-    return f"{address[0]}:{address[1]}"

@@ -72,7 +72,5 @@ class ApiClient(Client):
         return answer_of(message)
 
     def _connection(self) -> NatsConnection:
-        connection = self._bucket.connection
-        assert connection is not None
-        connection.tcp.timeout_s = self.timeout_s
-        return connection
+        self._bucket.timeout_s = self.timeout_s
+        return self._bucket.connected

@@ -250,6 +250,13 @@ class JetStreamClient(Client):
             self.connection.close()
             self.connection = None
 
+    @property
+    def connected(self) -> NatsConnection:
+        """The open connection, with this client's timeout."""
+        assert self.connection is not None
+        self.connection.tcp.timeout_s = self.timeout_s
+        return self.connection
+
     def create(self) -> str:
         """Create the stream unless it exists; return the name of its Raft group, or "" if it has one replica."""
         config = {"name": self.stream, "storage": "file", "num_replicas": self.replicas, **self.shape}
@@ -272,10 +279,9 @@ class JetStreamClient(Client):
 
     def compact(self) -> None:
         """Let all replicas of the stream take a snapshot and compact their Raft logs, by filling these up."""
-        assert self.connection is not None
         subject = f"{self.shape['subjects'][0][:-1]}filler"
         for _ in range(LOG_BYTES // MESSAGE_BYTES):
-            self.connection.publish(subject, filler(MESSAGE_BYTES), None)
+            self.connected.publish(subject, filler(MESSAGE_BYTES), None)
         self.ask(subject, filler(MESSAGE_BYTES))
         self.ask(f"$JS.API.STREAM.PURGE.{self.stream}", json.dumps({"filter": subject}).encode())
 
@@ -297,10 +303,9 @@ class JetStreamClient(Client):
 
     def _own_messages(self, first: int) -> list[Message]:
         """Return a batch from the connected server's replica. Each replica answers, but not right after a start."""
-        assert self.connection is not None
         request = json.dumps({"seq": first, "batch": BATCH}).encode()
         for _ in range(TRIES_FOR_OWN_REPLICA):
-            if messages := self.connection.batch(f"$JS.API.DIRECT.GET.{self.stream}", request):
+            if messages := self.connected.batch(f"$JS.API.DIRECT.GET.{self.stream}", request):
                 return messages
         raise JetStreamError(503, "only the replicas of other servers answer")
 
@@ -405,8 +410,7 @@ class JetStreamClient(Client):
 
     def _direct(self, key: Value) -> Versioned:
         """Read from any replica; the value may be stale."""
-        assert self.connection is not None
-        message = self.connection.request(f"$JS.API.DIRECT.GET.{STREAM}.{_subject(key)}")
+        message = self.connected.request(f"$JS.API.DIRECT.GET.{STREAM}.{_subject(key)}")
         if message.status == 404:
             return Versioned(None, 0)
         if message.status:
@@ -417,18 +421,14 @@ class JetStreamClient(Client):
 
     def ask(self, subject: str, payload: bytes, headers: Mapping[str, str] | None = None) -> Any:
         """Send a request or a message to JetStream and return its JSON answer; raises JetStreamError for an error."""
-        assert self.connection is not None
-        self.connection.tcp.timeout_s = self.timeout_s
         with _pause_if_unhandled():
-            message = self.connection.request(subject, payload, headers)
+            message = self.connected.request(subject, payload, headers)
         return answer_of(message)
 
     def ask_all(self, subject: str, payloads: Sequence[bytes]) -> list[Message]:
         """Send several requests at once and return the answers, for `answer_of`."""
-        assert self.connection is not None
-        self.connection.tcp.timeout_s = self.timeout_s
         with _pause_if_unhandled():
-            return self.connection.request_all(subject, payloads)
+            return self.connected.request_all(subject, payloads)
 
 
 @contextlib.contextmanager

@@ -11,11 +11,10 @@ from __future__ import annotations
 import base64
 import json
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from capsize.cluster.node import Node
 from capsize.cluster.systems.nats.client import (
     NO_MESSAGE,
     WRONG_LAST_ID,
@@ -109,7 +108,7 @@ class StreamClient(JetStreamClient):
                     self.sequences.setdefault(subject, []).extend(values.keys() - expected)
                 return Reply(tuple(values.values()), {"asked": self.node.name})
             sequence = int(message["seq"])
-            values[sequence] = freeze(json.loads(_decoded(message)))
+            values[sequence] = freeze(json.loads(base64.b64decode(message.get("data", ""))))
 
     def _messages_after(self, subject: str, sequences: Sequence[int]) -> dict[int, Message]:
         """Return for each sequence number the leader's answer with the subject's next message."""
@@ -139,11 +138,8 @@ class QueueClient(StreamClient):
     stream = "capsize-queue"
     shape: Mapping[str, Any] = {"subjects": ["capsize-queue.*"], "retention": "workqueue", "allow_direct": True}
 
-    def __init__(
-        self, node: Node, *, direct: bool, replicas: int, opened: Callable[[JetStreamClient], object] | None = None
-    ) -> None:
-        super().__init__(node, direct=direct, replicas=replicas, opened=opened)
-        self._consumers: set[Value] = set()
+    _consumers = frozenset[Value]()
+    """The keys whose consumers this client has created."""
 
     def invoke(self, op: Invocation) -> Reply:
         reply = self._take(op.key) if op.f == "dequeue" else super().invoke(op)
@@ -154,12 +150,10 @@ class QueueClient(StreamClient):
 
         An error before the acknowledgement is definite: the message stays in the queue and is delivered again.
         """
-        assert self.connection is not None
-        self.connection.tcp.timeout_s = self.timeout_s
         try:
             self._ensure_consumer(key)
             request = json.dumps({"batch": 1, "no_wait": True}).encode()
-            message = self.connection.fetch(f"$JS.API.CONSUMER.MSG.NEXT.{self.stream}.{_consumer(key)}", request)
+            message = self.connected.fetch(f"$JS.API.CONSUMER.MSG.NEXT.{self.stream}.{_consumer(key)}", request)
         except (OSError, JetStreamError) as error:
             raise DefiniteError(f"nothing was taken: {error}") from error
         if message.status in NOTHING_NOW:
@@ -169,7 +163,7 @@ class QueueClient(StreamClient):
                 f"nothing was taken: status {message.status} {message.payload.decode(errors='replace')}"
             )
         value = freeze(json.loads(message.payload))
-        self.connection.request(message.answer_to, b"+ACK")
+        self.connected.request(message.answer_to, b"+ACK")
         delivered, sequence = _counts(message.answer_to)
         meta: dict[str, Value] = {"delivered": delivered, "sequence": sequence, "asked": self.node.name}
         return Reply(value, meta)
@@ -188,15 +182,11 @@ class QueueClient(StreamClient):
         }
         body = json.dumps({"stream_name": self.stream, "config": config}).encode()
         self.ask(f"$JS.API.CONSUMER.DURABLE.CREATE.{self.stream}.{name}", body)
-        self._consumers.add(key)
+        self._consumers |= {key}
 
 
 def _consumer(key: Value) -> str:
     return f"of-{token_of(key)}"
-
-
-def _decoded(message: Mapping[str, Any]) -> bytes:
-    return base64.b64decode(message.get("data", ""))
 
 
 def _counts(answer_to: str) -> tuple[int, int]:

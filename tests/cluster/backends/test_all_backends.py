@@ -16,7 +16,7 @@ from capsize.cluster.agent.polling import attempts, wait_until
 from capsize.cluster.agent.results import ClockReading
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.link_quality import Arrivals, LinkQuality
-from capsize.cluster.node import Command, Node
+from capsize.cluster.node import Command, Node, heal_all
 from capsize.errors import BackendError, Refused
 
 pytestmark = [pytest.mark.slow, pytest.mark.realtime]
@@ -410,7 +410,7 @@ def test_a_broken_disk_fails_writes_until_the_heal_mounts_it_anew(cluster: Clust
     met = node.disk.probe(wait_s=WAIT_S)
     assert met.outcome == "failed"
     assert "Input/output error" in met.error
-    assert not node.heal()
+    assert not heal_all([node])
     assert node.disk.probe(wait_s=WAIT_S).outcome == "done"
     assert not node.process().alive  # a disk cannot be mounted anew beneath a running process
 

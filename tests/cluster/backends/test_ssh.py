@@ -28,6 +28,7 @@ from capsize.cluster.backends.nodes_file import Host, read_nodes_file
 from capsize.cluster.backends.ssh import SshBackend
 from capsize.cluster.backends.ssh_connection import Connector, _private_key, run_on
 from capsize.cluster.node import Command
+from capsize.config import Ssh
 from capsize.errors import BackendError, UsageError
 
 pytestmark = [pytest.mark.slow, pytest.mark.realtime]
@@ -44,7 +45,7 @@ def hosts(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Hosts]:
 
 def backend(hosts: Hosts, **more: Any) -> SshBackend:
     options: dict[str, Any] = {"user": "root", "key": hosts.key, "known_hosts": hosts.known_hosts, **more}
-    return SshBackend(LABEL, hosts=hosts.hosts, **options)
+    return SshBackend(LABEL, hosts=hosts.hosts, way=Connector(**options))
 
 
 def left_on_host(hosts: Hosts) -> list[str]:
@@ -218,10 +219,10 @@ def test_a_connection_that_went_silent_is_dropped_and_made_anew(hosts: Hosts, mo
 def test_a_key_file_that_cannot_be_used_is_told(tmp_path: Path) -> None:
     here = [Host("127.0.0.1", port=1)]
     with pytest.raises(BackendError, match=r"ssh: cannot read the key .*none: No such file"):
-        SshBackend(LABEL, hosts=here, key=tmp_path / "none").create(1)
+        SshBackend(LABEL, hosts=here, way=Connector(key=tmp_path / "none")).create(1)
     (tmp_path / "text").write_text("no key\n")
     with pytest.raises(BackendError, match=r"ssh: .*text is not a usable private key"):
-        SshBackend(LABEL, hosts=here, key=tmp_path / "text").create(1)
+        SshBackend(LABEL, hosts=here, way=Connector(key=tmp_path / "text")).create(1)
 
 
 @pytest.mark.parametrize("form", ["OpenSSH", "TraditionalOpenSSL", "PKCS8"])
@@ -234,7 +235,7 @@ def test_a_key_with_a_passphrase_gets_the_advice_about_ssh_agent(tmp_path: Path,
 
 
 def test_a_host_that_nobody_answers_at_is_told_after_a_few_tries() -> None:
-    nobody = SshBackend(LABEL, hosts=[Host("127.0.0.1", port=1)], user="root")
+    nobody = SshBackend(LABEL, hosts=[Host("127.0.0.1", port=1)], way=Connector("root"))
     with pytest.raises(BackendError, match=r"ssh: n1 \(127.0.0.1\): no connection after 5 tries"):
         nobody.create(1)
 
@@ -258,7 +259,7 @@ def _hang_up(server: socket.socket) -> None:
 
 def test_more_nodes_than_hosts_are_refused() -> None:
     with pytest.raises(UsageError, match="5 nodes need 5 hosts, but the nodes file has only 1"):
-        SshBackend(LABEL, hosts=[Host("127.0.0.1")]).create(5)
+        SshBackend(LABEL, hosts=[Host("127.0.0.1")], way=Connector()).create(5)
 
 
 def test_a_nodes_file_names_hosts_with_users_ports_and_comments(tmp_path: Path) -> None:
@@ -286,9 +287,9 @@ def test_ssh_without_a_nodes_file_or_with_a_missing_one_is_one_clear_error(tmp_p
     with pytest.raises(UsageError, match="--backend ssh: --nodes-file is missing"):
         choose_backend("ssh", "t")
     with pytest.raises(UsageError, match=r"--nodes-file: .*: there is no such file"):
-        choose_backend("ssh", "t", nodes_file=tmp_path / "none")
+        choose_backend("ssh", "t", ssh=Ssh(str(tmp_path / "none")))
     (tmp_path / "nodes").write_text("alpha\n")
-    made, why = choose_backend("ssh", "t", nodes_file=tmp_path / "nodes", sudo=True)
+    made, why = choose_backend("ssh", "t", ssh=Ssh(str(tmp_path / "nodes"), sudo=True))
     assert (made.name, why) == ("ssh", f"ssh: {tmp_path / 'nodes'} lists 1 hosts")
 
 
@@ -304,7 +305,9 @@ def test_a_host_is_reached_through_a_proxy_command_that_needs_a_shell(
     )
     for name, value in {"HOME": str(tmp_path), "LOGIN": login, "SHELL": "/bin/sh"}.items():
         monkeypatch.setenv(name, value)
-    place = SshBackend(LABEL, hosts=[Host("inner", "root")], key=hosts.key, known_hosts=hosts.known_hosts)
+    place = SshBackend(
+        LABEL, hosts=[Host("inner", "root")], way=Connector(key=hosts.key, known_hosts=hosts.known_hosts)
+    )
     assert place.platform.os == "linux"
     assert (tmp_path / "inner.log").exists()
 
@@ -322,7 +325,7 @@ def test_an_alias_is_reached_as_the_users_ssh_configuration_says_through_other_h
         f"Host *\n  HostName {address}\n  IdentityFile {hosts.key}\n  UserKnownHostsFile {hosts.known_hosts}\n"
     )
     monkeypatch.setenv("HOME", str(tmp_path))
-    place = SshBackend(LABEL, hosts=[Host("inner")])
+    place = SshBackend(LABEL, hosts=[Host("inner")], way=Connector())
     try:
         (node,) = place.create(1)
         assert node.address == address
@@ -373,4 +376,4 @@ def test_a_host_before_another_that_lets_nobody_in_is_named(
     )
     monkeypatch.setenv("HOME", str(tmp_path))
     with pytest.raises(BackendError, match=r"ssh: n1 \(inner\), through gate: login refused \(user stranger"):
-        SshBackend(LABEL, hosts=[Host("inner")], key=hosts.key, known_hosts=hosts.known_hosts).create(1)
+        SshBackend(LABEL, hosts=[Host("inner")], way=Connector(key=hosts.key, known_hosts=hosts.known_hosts)).create(1)

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from shelf import Shelf, packed
 
-from capsize.cluster.fetch import packages
+from capsize.cluster.fetch import debian, packages
 from capsize.cluster.systems.etcd import Etcd
 from capsize.cluster.systems.nats import Nats
 from capsize.errors import AdapterError
@@ -111,7 +111,7 @@ def test_a_debian_package_runs_with_all_it_depends_on_though_it_is_not_installed
 ) -> None:
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
     try:
-        folder = packages.installed_from_debian("jq")
+        folder = debian.installed_from_debian("jq")
     except AdapterError as error:
         pytest.skip(str(error))
     libraries = next(folder.rglob("libjq.so.*")).parent

@@ -60,19 +60,18 @@ def frames(records: Sequence[tuple[int, bytes]], before: int = 0) -> bytes:
 
 
 def held(folder: Path) -> list[tuple[int, int]]:
-    return [(item.index, item.term) for item in read_log(folder).entries]
+    return [(item["index"], item["term"]) for item in read_log(folder)]
 
 
 def write(folder: Path, *records: tuple[int, bytes], rest: bytes = bytes(4096)) -> None:
     (folder / SEGMENT).write_bytes(frames(records) + rest)
 
 
-def test_entries_and_the_hard_state_are_read_up_to_the_zeros(tmp_path: Path) -> None:
+def test_entries_are_read_up_to_the_zeros(tmp_path: Path) -> None:
     write(tmp_path, entry(1, 1), (STATE, message(1, 0xBEEF, 1)), entry(2, 1, b"x"), (STATE, message(2, 7, 2)))
     log = read_log(tmp_path)
-    assert [(item.index, item.term, item.kind) for item in log.entries] == [(1, 1, "normal"), (2, 1, "normal")]
-    assert (log.term, log.vote, log.commit, log.torn) == (2, 7, 2, False)
-    assert log.entries[0].digest != log.entries[1].digest
+    assert [(item["index"], item["term"], item["kind"]) for item in log] == [(1, 1, "normal"), (2, 1, "normal")]
+    assert log[0]["digest"] != log[1]["digest"]
 
 
 def test_reserved_space_is_not_read_but_data_behind_it_is(tmp_path: Path) -> None:
@@ -114,12 +113,10 @@ def test_segments_follow_each_other_and_their_checksums_too(tmp_path: Path) -> N
         read_log(tmp_path)
 
 
-def test_a_torn_end_is_left_out_and_told_but_damage_before_the_end_is_refused(tmp_path: Path) -> None:
+def test_a_torn_end_is_left_out_but_damage_before_the_end_is_refused(tmp_path: Path) -> None:
     whole = frames([entry(1, 1, b"kept"), entry(2, 1, b"torn away" * 20)])
     (tmp_path / SEGMENT).write_bytes(whole[:-100] + bytes(4096))
-    log = read_log(tmp_path)
-    assert [item.index for item in log.entries] == [1]
-    assert log.torn
+    assert held(tmp_path) == [(1, 1)]
     zeroed = bytearray(frames([entry(1, 1), entry(2, 1), entry(3, 1)]))
     start = len(frames([entry(1, 1)]))
     zeroed[start : start + 8] = bytes(8)
@@ -137,14 +134,14 @@ def test_every_cut_of_a_log_is_read_as_a_beginning_of_it(tmp_path: Path) -> None
     whole = frames([entry(index, 1, bytes([index]) * index) for index in range(1, 8)])
     for length in range(len(whole)):
         (tmp_path / SEGMENT).write_bytes(whole[:length] + bytes(4096))
-        indexes = [item.index for item in read_log(tmp_path).entries]
+        indexes = [item["index"] for item in read_log(tmp_path)]
         assert indexes == list(range(1, len(indexes) + 1))
 
 
 def test_as_a_program_it_prints_the_log_or_one_line(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     write(tmp_path, entry(1, 4), (STATE, message(4, 255, 1)))
     assert wal.main(["etcd_wal.py", str(tmp_path)]) == 0
-    assert '"vote": "ff"' in capsys.readouterr().out
+    assert '[{"index": 1, "term": 4' in capsys.readouterr().out
     (tmp_path / SEGMENT).write_bytes(frames([entry(1, 4, b"flipped"), entry(2, 4)]).replace(b"flipped", b"flopped"))
     assert wal.main(["etcd_wal.py", str(tmp_path)]) == 1
     assert capsys.readouterr().err.count("\n") == 1
