@@ -11,7 +11,6 @@ import logging
 import threading
 import time
 from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping, Sequence
-from typing import TypeVar
 
 from capsize.checker.cluster.readmission import MIN_REFUSED_S
 from capsize.cluster.client import BoundedClient
@@ -27,7 +26,6 @@ from capsize.raft.runtime.client import NotDone
 from capsize.waiter import Waiter
 
 log = logging.getLogger(__name__)
-T = TypeVar("T")
 
 AGAIN_S = 0.2
 """Wait between two attempts of a refused request: another change may be in progress."""

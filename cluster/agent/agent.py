@@ -14,7 +14,9 @@ import signal
 import subprocess
 import sys
 import time
-from typing import TYPE_CHECKING, Any, ClassVar
+from collections.abc import Callable, Sequence
+from functools import partial
+from typing import Any, ClassVar
 
 from capsize.cluster.agent.clocks.node_clock import Clock
 from capsize.cluster.agent.disks.base import FILE_TIME_LAG_S, Disk
@@ -35,9 +37,6 @@ from capsize.cluster.agent.process_table import all_processes, boot_id, live_des
 from capsize.cluster.agent.protocol import request
 from capsize.cluster.agent.results import ClockReading, Damage, Listener
 from capsize.cluster.agent.stacks import Stacks
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
 
 KILLED_WITHIN_S = 2.5
 """How long a kill waits for a file to be renamed."""
@@ -101,25 +100,17 @@ class Agent:
     @request(within_s=30.0, repeatable=True)
     def heal(self) -> list[str]:
         """Undo every fault; return one sentence for each that could not be undone."""
+        disk, resume = self.disk, partial(self.process.send, signal.SIGCONT)
+        steps: list[Callable[[], object]] = [disk.disarm, disk.release, disk.thaw]
+        steps += [self.firewall.heal, self.clock.heal, self.limits.heal, resume, disk.drain]
+        if disk.dead:
+            steps += [disk.power_off, disk.mount]
         problems: list[str] = []
-
-        def attempt(action: Callable[[], Any]) -> None:
+        for step in steps:
             try:
-                action()
+                step()
             except Exception as error:  # the other faults must still be healed
                 problems.append(str(error))
-
-        attempt(self.disk.disarm)
-        attempt(self.disk.release)
-        attempt(self.disk.thaw)
-        attempt(self.firewall.heal)
-        attempt(self.clock.heal)
-        attempt(self.limits.heal)
-        attempt(lambda: self.process.send(signal.SIGCONT))
-        attempt(self.disk.drain)
-        if self.disk.dead:
-            attempt(self.disk.power_off)
-            attempt(self.disk.mount)
         return problems
 
     @request(within_s=15.0)

@@ -48,10 +48,8 @@ class Files:
         The sender gets the number of bytes written.
         """
         token = os.urandom(16)
-        listener = socket.socket()
+        listener = socket.create_server(("", 0))
         listener.settimeout(EXPECTED_S)
-        listener.bind(("", 0))
-        listener.listen(5)
         threading.Thread(target=_receive, args=(listener, token, path), daemon=True).start()
         return listener.getsockname()[1], token
 

@@ -87,6 +87,12 @@ def read_text(path: str) -> str:
         return file.read().strip()
 
 
+def read_field(path: str, name: str) -> str:
+    """Return the last word of the line "name: …" in a file such as /proc/PID/status. Raises KeyError without one."""
+    lines = (line.partition(":") for line in read_text(path).splitlines())
+    return {key: value for key, _, value in lines}[name].split()[-1]
+
+
 def write_text(path: str, text: str) -> None:
     with open(path, "w") as file:
         file.write(text)

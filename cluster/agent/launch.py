@@ -8,15 +8,13 @@ import os
 import subprocess
 import sys
 import threading
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable
+from typing import Any
 
 import capsize
 from capsize.cluster.agent.host import RequestError
 from capsize.cluster.agent.protocol import Remote, from_line, to_line
 from capsize.cluster.agent.unexpected_ends import ENDS, SERVICE
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 
 def command(module: str, *arguments: str, python: str = sys.executable, path: str = "") -> list[str]:

@@ -9,10 +9,7 @@ import re
 import stat
 import time
 from collections import deque
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator
 
 LOG_PATH = re.compile(
     r"/logs?/([^/]+/)?[^/]+$|[/._-](log|logfile|out|err|stdout|stderr|errors?|fatal)([._-][^/]*)?$", re.IGNORECASE

@@ -10,9 +10,9 @@ import signal
 import subprocess
 import sys
 import threading
-from typing import TYPE_CHECKING
+from collections.abc import Callable
 
-from capsize.cluster.agent.host import TOOL_MARK, RequestError, adopt_orphans
+from capsize.cluster.agent.host import TOOL_MARK, RequestError, adopt_orphans, read_text, write_text
 from capsize.cluster.agent.listeners import all_listeners, held_by
 from capsize.cluster.agent.polling import attempts, wait_until
 from capsize.cluster.agent.process_table import (
@@ -30,9 +30,6 @@ from capsize.cluster.agent.process_table import (
 from capsize.cluster.agent.protocol import request
 from capsize.cluster.agent.results import Listener, ProcessState
 from capsize.cluster.agent.startable import why_not_startable
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 EXIT_CODE_WITHIN_S = 0.5
 WHOLE_SYSTEM_SIGNALS = (signal.SIGKILL, signal.SIGSTOP, signal.SIGCONT)
@@ -84,8 +81,7 @@ class Process:
     def recorded(self) -> tuple[int, str] | None:
         """Return (pid, start time) of the last main process, whether or not it still runs."""
         try:
-            with open(self.record) as file:
-                pid, start = json.load(file)
+            pid, start = json.loads(read_text(self.record))
         except (OSError, ValueError):
             return None
         return int(pid), str(start)
@@ -228,8 +224,7 @@ class Process:
         stat = stat_of(pid)
         if stat and self._adopts and self._first_start is None:
             self._first_start = int(stat.start)
-        with open(self.record + ".new", "w") as file:
-            json.dump([pid, stat.start if stat else ""], file)
+        write_text(self.record + ".new", json.dumps([pid, stat.start if stat else ""]))
         os.replace(self.record + ".new", self.record)
 
     def members(self) -> list[int]:

@@ -44,7 +44,7 @@ def stat_of(pid: int) -> ProcessStat | None:
 
 
 def all_processes() -> dict[int, ProcessStat]:
-    return {int(entry): stat for entry in os.listdir("/proc") if entry.isdigit() and (stat := stat_of(int(entry)))}
+    return {pid: stat for pid in process_inodes() if (stat := stat_of(pid))}
 
 
 def process_inodes() -> dict[int, int]:
@@ -72,13 +72,17 @@ def live_state(pid: int, state: str) -> str | None:
     return next((letter for letter in thread_states(pid) if letter not in "ZX"), None)
 
 
-def thread_states(pid: int) -> list[str]:
-    """Return the state letter of each thread; empty if there is no such process, or no /proc."""
+def threads_of(pid: int) -> list[int]:
+    """Return the threads of a process; none if there is no such process, or no /proc."""
     try:
-        threads = os.listdir(f"/proc/{pid}/task")
+        return [int(name) for name in os.listdir(f"/proc/{pid}/task")]
     except OSError:
         return []
-    return [stat.state for thread in threads if (stat := stat_of(int(thread))) is not None]
+
+
+def thread_states(pid: int) -> list[str]:
+    """Return the state letter of each thread."""
+    return [stat.state for thread in threads_of(pid) if (stat := stat_of(thread)) is not None]
 
 
 def runs(pid: int) -> bool:

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import base64
 import json
+from collections.abc import Callable, Mapping
 from functools import lru_cache
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any, NamedTuple, cast
@@ -21,7 +22,6 @@ from capsize.cluster.agent import results
 from capsize.cluster.agent.host import RequestError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
     from typing import ParamSpec, TypeVar
 
     P = ParamSpec("P")

@@ -8,11 +8,10 @@ from __future__ import annotations
 import os
 import queue
 import threading
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     Inbox = queue.SimpleQueue[tuple[str, Callable[[], object]]]
 
 IDLE_S = 1.0

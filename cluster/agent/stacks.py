@@ -10,16 +10,14 @@ import signal
 import socket
 import subprocess
 import time
-from typing import TYPE_CHECKING, BinaryIO
+from typing import BinaryIO
 
-from capsize.cluster.agent.host import TOOLS_ENV, RequestError, read_text
+from capsize.cluster.agent.host import TOOLS_ENV, RequestError, read_field
+from capsize.cluster.agent.log_times import LogTimes
 from capsize.cluster.agent.polling import attempts, wait_until
+from capsize.cluster.agent.process import Process
 from capsize.cluster.agent.process_table import environment_of, has_other_root, runs
 from capsize.cluster.agent.protocol import request
-
-if TYPE_CHECKING:
-    from capsize.cluster.agent.log_times import LogTimes
-    from capsize.cluster.agent.process import Process
 
 WITHIN_S = 10.0
 QUIET_S = 0.3
@@ -118,12 +116,8 @@ def _beside(pid: int, command: list[str]) -> tuple[list[str], dict[str, str]]:
     env = environment_of(pid)
     env["PATH"] = ":".join(filter(None, [env.get("PATH"), TOOLS_ENV["PATH"]]))
     enter = ["nsenter", f"--target={pid}", "--mount", "--uts", "--pid", "--root", "--wd", "--"]
-    return enter + [word.replace("{pid}", _status(pid, "NSpid")) for word in command], env
-
-
-def _status(pid: int, name: str) -> str:
-    """Return the last word of a line of /proc/PID/status. That of "NSpid" is the pid as the process itself sees it."""
-    return next(line for line in read_text(f"/proc/{pid}/status").splitlines() if line.startswith(name)).split()[-1]
+    own_pid = read_field(f"/proc/{pid}/status", "NSpid")  # the pid as the process itself sees it
+    return enter + [word.replace("{pid}", own_pid) for word in command], env
 
 
 def _is_go(pid: int) -> bool:
@@ -138,11 +132,11 @@ def _is_jvm(pid: int) -> bool:
 
 def _attach_to_jvm(pid: int) -> bytes:
     """Ask HotSpot for a thread dump as `jstack` does, which many images lack. Return b"" if it does not listen."""
-    folder, own_pid = f"/proc/{pid}/root/tmp", _status(pid, "NSpid")
+    folder, own_pid = f"/proc/{pid}/root/tmp", read_field(f"/proc/{pid}/status", "NSpid")
     trigger, door = f"{folder}/.attach_pid{own_pid}", f"{folder}/.java_pid{own_pid}"
     with contextlib.ExitStack() as cleanup:
         if not os.path.exists(door):
-            if not int(_status(pid, "SigCgt"), 16) & 1 << signal.SIGQUIT - 1:
+            if not int(read_field(f"/proc/{pid}/status", "SigCgt"), 16) & 1 << signal.SIGQUIT - 1:
                 raise RequestError("the JVM does not handle SIGQUIT yet")
             with contextlib.suppress(OSError), open(trigger, "x") as file:  # its /tmp may be read-only
                 cleanup.callback(os.unlink, trigger)

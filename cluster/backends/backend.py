@@ -106,11 +106,6 @@ class Backend(ABC):
         elif self.disk == "ext4":
             self.miss(why_not.get("fuse") or "ext4 disks lack it; --disk fuse has it", "fuse")
 
-    def describe_disk(self) -> str:
-        """Describe the disks of the data directories, for run.json."""
-        own = "our own file system, over FUSE"
-        return self.why_no_disks() or (own if self.disk == "fuse" else f"ext4, {DISK_MB} MB, on a loop device")
-
     def why_no_disks(self) -> str:
         """Return why nodes have no separate data disks; "" if they have."""
         return self.missing.get("disks", "")
@@ -175,4 +170,5 @@ class Backend(ABC):
 
     def describe(self) -> dict[str, object]:
         """Describe the backend for run.json: versions, addresses, sizes."""
-        return {"name": self.name, "disks": self.describe_disk(), "ports": dict(self._ports)}
+        kind = "our own file system, over FUSE" if self.disk == "fuse" else f"ext4, {DISK_MB} MB, on a loop device"
+        return {"name": self.name, "disks": self.why_no_disks() or kind, "ports": dict(self._ports)}

@@ -15,9 +15,8 @@ import re
 import socket
 import sys
 import threading
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from concurrent.futures import Future
-from typing import Protocol
 
 from capsize.cluster.agent.links.relay_stream import (
     BEAT_S,
@@ -28,6 +27,7 @@ from capsize.cluster.agent.links.relay_stream import (
     pack_address,
     unpack_address,
 )
+from capsize.cluster.backends.docker_engine import Attached
 from capsize.errors import BackendError
 from capsize.supervisor import Part, Reporter, SupervisedThread
 
@@ -39,15 +39,6 @@ PORTS = range(12_000, 20_000)
 MAX_SILENT_S = 20.0
 HALF_CLOSED_S = 60.0
 """How long a connection stays after the client has closed its side: as long as Linux would keep it."""
-
-
-class FarProcess(Protocol):
-    """Stdin and stdout of the process that runs `agent/links/relay.py`."""
-
-    def send(self, data: bytes) -> None: ...
-    def output(self) -> Iterator[bytes]: ...
-    def crash_output(self) -> str: ...
-    def close(self) -> None: ...
 
 
 class Port:
@@ -109,9 +100,9 @@ class ClientChannel(Channel):
 
 
 class Relay:
-    """Offers a loopback port for each address of a node. Its methods may be called from any thread."""
+    """Offers a loopback port for each address of a node. `far` runs `agent/links/relay.py`. Safe from any thread."""
 
-    def __init__(self, far: FarProcess) -> None:
+    def __init__(self, far: Attached) -> None:
         self.failure: BackendError | None = None
         """Why the relay has stopped, unless `close` stopped it. All its ports refuse connections then."""
         self.leaked = frozenset[Address]()

@@ -9,6 +9,8 @@ import contextlib
 import re
 from typing import Any
 
+import docker.errors
+
 from capsize.cluster.backends.run_manifest import ProcessIdentity
 from capsize.cluster.fetch.builds import digest
 from capsize.cluster.fetch.command_scope import command_pid
@@ -20,8 +22,6 @@ HOLDER = re.compile(r"\.for-(\d{1,9})-[0-9a-f]{12}$")
 
 def hold(api: Any, image: str, tag: str) -> None:
     """Keep an image of `BUILT` until this command has ended. Release those of commands that have ended."""
-    import docker.errors
-
     api.tag(image, BUILT, tag.partition(":")[2] + _ending(command_pid()), force=True)
     for listed in api.images(BUILT):
         for other in listed["RepoTags"] or ():

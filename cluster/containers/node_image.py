@@ -7,17 +7,19 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
+import docker.errors
+
+from capsize.cluster.backends.cleanup import REMOVED_WITHIN_S, Cleaned
+from capsize.cluster.backends.docker_engine import IMAGE_LABEL, connect, is_of_another_version, node_image
 from capsize.cluster.containers.archives import empty_folders
 from capsize.cluster.containers.held_images import BUILT, is_held
 from capsize.cluster.fetch.announce import announced
 from capsize.cluster.fetch.builds import digest, locked
 from capsize.cluster.fetch.cache import cache_dir
+from capsize.cluster.fetch.images import temporary_container
 from capsize.errors import BackendError
-
-if TYPE_CHECKING:
-    from capsize.cluster.backends.cleanup import Cleaned
 
 FOLDER = "/capsize/images"
 OF = "capsize.copies"
@@ -35,10 +37,6 @@ def node_image_with(images: Mapping[str, str]) -> str:
 
     Then remove the one that was made for the same names before, since they stand for other images now.
     """
-    import docker.errors
-
-    from capsize.cluster.backends.cleanup import REMOVED_WITHIN_S
-    from capsize.cluster.backends.docker_engine import connect, node_image
 
     client = connect(REMOVED_WITHIN_S)
     plain, wanted, names = node_image(client), sorted(images), ",".join(sorted(set(images.values())))
@@ -62,10 +60,6 @@ def remove_images() -> Cleaned:
 
     The next run that needs one makes it again.
     """
-    import docker.errors
-
-    from capsize.cluster.backends.cleanup import REMOVED_WITHIN_S, Cleaned
-    from capsize.cluster.backends.docker_engine import IMAGE_LABEL, connect, is_of_another_version
 
     cleaned = Cleaned()
     try:
@@ -98,7 +92,6 @@ def remove_images() -> Cleaned:
 
 
 def _make(api: Any, plain: str, images: list[str], tag: str, names: str) -> None:
-    from capsize.cluster.fetch.images import temporary_container
 
     with temporary_container(api, plain, ["true"]) as node:
         api.put_archive(node, "/", empty_folders([FOLDER, *map(files_of, images)], 0o755))

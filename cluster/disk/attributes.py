@@ -5,13 +5,10 @@ from __future__ import annotations
 import errno
 import os
 import struct
-from typing import TYPE_CHECKING
 
+from capsize.cluster.disk.inode import Inode
 from capsize.cluster.disk.refusals import Unsupported
-
-if TYPE_CHECKING:
-    from capsize.cluster.disk.inode import Inode
-    from capsize.cluster.disk.volume import Volume
+from capsize.cluster.disk.volume import Volume
 
 CREATE, REPLACE = 1, 2
 """The flags of setxattr(2)."""

@@ -9,19 +9,15 @@ import os
 import re
 import struct
 from collections import deque
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
 from capsize.cluster.agent.results import ReachedPoint
 from capsize.cluster.disk import fuse
 from capsize.cluster.disk.file_kinds import FileKinds
 from capsize.cluster.disk.file_requests import names_in
 from capsize.cluster.disk.fuse import WRITE, WRITE_CACHE
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from capsize.cluster.disk.inode import Inode
-    from capsize.cluster.disk.volume import Volume
+from capsize.cluster.disk.inode import Inode
+from capsize.cluster.disk.volume import Volume
 
 ON_CONTENTS = {fuse.WRITE: "write", fuse.FALLOCATE: "write", fuse.FSYNC: "sync", fuse.FSYNCDIR: "sync"}
 ON_NAMES = {

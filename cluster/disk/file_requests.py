@@ -9,16 +9,13 @@ import os
 import stat
 import struct
 import time
-from typing import TYPE_CHECKING
+from collections.abc import Callable
 
 from capsize.cluster.disk import fuse
 from capsize.cluster.disk.attributes import AttributeRequests
 from capsize.cluster.disk.inode import Inode
 from capsize.cluster.disk.refusals import Unsupported
 from capsize.cluster.disk.volume import NAME_MAX, OURS, Synced, Volume
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 WRITE_DATA_AT = fuse.WRITE_IN.size
 SYNC_LINE = b'{"at_ns": %d, "first_ns": %d, "last_ns": %d, "bytes": %d, "file": %b}\n'

@@ -7,17 +7,15 @@ it changes.
 from __future__ import annotations
 
 import time
+from collections.abc import Callable
 from typing import TYPE_CHECKING, NamedTuple
 
 from capsize.cluster.agent.results import HeldOperation
 from capsize.cluster.disk.crash_points import CrashPoints, FileOperation, Trap
+from capsize.cluster.disk.inode import Inode
+from capsize.cluster.disk.volume import Volume
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from capsize.cluster.disk.inode import Inode
-    from capsize.cluster.disk.volume import Volume
-
     Request = tuple[int, int, Inode, int, int, memoryview, int]
     """Opcode, number, inode, user, group, the body, and the calling thread."""
 

@@ -9,14 +9,13 @@ from __future__ import annotations
 import os
 import random
 import stat
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from capsize.cluster.disk.inode import Attributes, Change, Inode, NameChange, Truncation, Zeroing
 from capsize.cluster.disk.volume import OURS, ROOT, Synced, Volume, merged
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     Parts = list[tuple[int, int]]
     """The ranges of a write that reached the disk, as (start, end) in the file."""
     Kept = dict[Change, Parts]
@@ -62,18 +61,17 @@ def lose_names(volume: Volume, mode: str, seed: int) -> list[str]:
     pending = volume.name_changes
     safe = volume.bound([change for change in pending if is_safe(volume, change, mode)])
     open_ = [change for change in pending if change.number not in safe]
+    rng = random.Random(f"{seed}:names")
     if mode == "strict":
         gone = open_
     elif mode in ("torn", "reordered"):  # the journal is written in order, so only the last changes can be missing
-        gone = open_[random.Random(f"{seed}:names").randint(0, len(open_)) :]
+        gone = open_[rng.randint(0, len(open_)) :]
     elif mode == "renames":
-        rng = random.Random(f"{seed}:names")
         # Only an fsync lets a change overtake an earlier one. So with a rename, all later unsynced changes are lost.
         renames = [change.number for change in open_ if change.moves and rng.random() < 0.5]
         first_lost = min([*renames, rng.randint(volume.journaled, volume.name_count) + 1])
         gone = [change for change in open_ if change.number >= first_lost]
     else:
-        rng = random.Random(f"{seed}:names")
         gone = with_dependents([change for change in open_ if rng.random() < 0.5], open_)
     numbers = {change.number for change in gone}
     for change in reversed(pending):
@@ -236,10 +234,9 @@ def rewrite(fd: int, inode: Inode, kept: Kept, size: int) -> None:
     """Undo all changes of a file, and repeat what is kept of them."""
     data: dict[Change, list[tuple[int, bytes]]] = {}
     for change in reversed(inode.changes):
-        data[change] = [
-            (start, padded(os.pread(fd, end - start, start), end - start)) for start, end in kept.get(change, ())
-        ]
-        os.pwrite(fd, padded(change.old, change.length), change.offset)
+        parts = kept.get(change, ())
+        data[change] = [(start, os.pread(fd, end - start, start).ljust(end - start, b"\0")) for start, end in parts]
+        os.pwrite(fd, change.old.ljust(change.length, b"\0"), change.offset)
         if isinstance(change, Truncation):
             for start, piece in change.removed:
                 os.pwrite(fd, piece, start)
@@ -262,7 +259,3 @@ def count_writes(inode: Inode, kept: Kept, size: int) -> dict[str, Any]:
     if whole == len(writes) and size == inode.size:
         return {}
     return {"lost": nothing, "torn": len(writes) - whole - nothing, "kept": whole, "size": [inode.size, size]}
-
-
-def padded(data: bytes, length: int) -> bytes:
-    return data + bytes(length - len(data))

@@ -12,11 +12,9 @@ import errno
 import fcntl
 import os
 import struct
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from typing import TYPE_CHECKING, NamedTuple
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
+from typing import NamedTuple
 
 SECCOMP = {"x86_64": 317, "aarch64": 277}
 """Machine -> number of the system call `seccomp`."""

@@ -6,12 +6,9 @@ That is fine for most files. An adapter names those that its system must sync at
 from __future__ import annotations
 
 import json
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from capsize.cluster.disk.volume import OURS
-
-if TYPE_CHECKING:
-    from capsize.cluster.disk.volume import Volume
+from capsize.cluster.disk.volume import OURS, Volume
 
 OVERDUE_NS = 2 * 10**9
 

@@ -425,7 +425,7 @@ class Volume:
         for number, inode in list(self.orphans.items()):
             if inode.links > 0:
                 del self.orphans[number]
-            elif inode.links <= 0 and inode.lookups <= 0 and number not in named:
+            elif inode.lookups <= 0 and number not in named:
                 del self.orphans[number]
                 self.discard(inode)
 

@@ -12,7 +12,7 @@ import subprocess
 import tempfile
 from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
-from typing import Protocol
+from typing import TYPE_CHECKING
 
 from capsize.cluster.fetch.cache import fetch, find_member, once
 from capsize.cluster.fetch.platforms import nodes_platform, this_machine
@@ -21,27 +21,23 @@ from capsize.cluster.fetch.unpacking import unpack_file
 ON_EVERY_HOST = frozenset({"libc6", "libgcc-s1", "libc-bin"})
 
 
-class Apt(Protocol):
-    """apt, on this machine or in a container."""
-
-    def query(self, *words: str) -> str:
-        """Return the output of apt-cache."""
-        ...
-
-    def download(self, packages: Sequence[str], folder: Path, what: str) -> None:
-        """Put the packages' .deb files into `folder`. Raises FetchError about `what` if that fails."""
-        ...
-
-
 class LocalApt:
     """This machine's apt."""
 
     def query(self, *words: str) -> str:
+        """Return the output of apt-cache."""
         argv = ["env", "LC_ALL=C", "apt-cache", *words]  # it translates "Depends"
         return subprocess.run(argv, capture_output=True, text=True, timeout=60, check=False).stdout
 
     def download(self, packages: Sequence[str], folder: Path, what: str) -> None:
+        """Put the packages' .deb files into `folder`. Raises FetchError about `what` if that fails."""
         fetch(["apt-get", "download", "--quiet", *packages], what, cwd=folder)
+
+
+if TYPE_CHECKING:
+    from capsize.cluster.fetch.images import ContainerApt
+
+    Apt = LocalApt | ContainerApt
 
 
 def from_debian(package: str, member: str) -> Path:

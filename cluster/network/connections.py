@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from capsize.cluster.network.callers import NETLINK_SOCK_DIAG, REQUEST, SOCK_DIAG_BY_FAMILY
+from capsize.cluster.network.shaper import attributes_in
 
 DUMP, ESTABLISHED, INET_DIAG_INFO = 0x300, 1, 2
 HEADER_BYTES, MESSAGE_BYTES = 16, 72
@@ -55,7 +56,7 @@ def _dump(family: int) -> Iterator[bytes]:
                 if kind != SOCK_DIAG_BY_FAMILY:  # the end of the list, or an error
                     return
                 yield answer[offset + HEADER_BYTES : offset + length]
-                offset += _aligned(length)
+                offset += (length + 3) & ~3
 
 
 def _parse(message: bytes) -> TcpSocket | None:
@@ -64,17 +65,9 @@ def _parse(message: bytes) -> TcpSocket | None:
     if family == socket.AF_INET:
         local, remote = MAPPED_IPV4 + local[:4], MAPPED_IPV4 + remote[:4]
     (inode,) = struct.unpack_from("=I", message, MESSAGE_BYTES - 4)
-    offset = MESSAGE_BYTES
-    while offset < len(message):
-        length, kind = struct.unpack_from("=HH", message, offset)
-        value = message[offset + 4 : offset + length]
-        if kind == INET_DIAG_INFO and len(value) >= BYTES_RECEIVED + 8:
-            (silent_ms,) = struct.unpack_from("=I", value, LAST_DATA_RECV)
-            (received_bytes,) = struct.unpack_from("=Q", value, BYTES_RECEIVED)
-            return TcpSocket(inode, End(local, local_port), End(remote, remote_port), received_bytes, silent_ms)
-        offset += _aligned(length)
-    return None
-
-
-def _aligned(length: int) -> int:
-    return (length + 3) & ~3
+    info = attributes_in(message[MESSAGE_BYTES:]).get(INET_DIAG_INFO, b"")
+    if len(info) < BYTES_RECEIVED + 8:
+        return None
+    (silent_ms,) = struct.unpack_from("=I", info, LAST_DATA_RECV)
+    (received_bytes,) = struct.unpack_from("=Q", info, BYTES_RECEIVED)
+    return TcpSocket(inode, End(local, local_port), End(remote, remote_port), received_bytes, silent_ms)

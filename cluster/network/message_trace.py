@@ -10,6 +10,7 @@ from __future__ import annotations
 import json
 import os
 import time
+from functools import cache
 from typing import Any
 
 MAX_SIZE = 1 << 30
@@ -18,7 +19,10 @@ REPLY = ("res", "resp", "response", "reply", "result", "ack", "ok")
 """Suffixes of the types of answers."""
 GRANTED = ("vote_granted", "voteGranted", "granted")
 
+_quoted = cache(json.dumps)
 
+
+@cache
 def role_of(kind: str) -> str:
     """Return the role of the sender of such a message: L leader, C candidate, F follower, V voter; "" if unknown.
 
@@ -45,8 +49,6 @@ class MessageTrace:
         self._boot = self._count = 0
         self._term: int | None = None
         self._role = ""
-        self._roles: dict[str, str] = {}
-        self._encoded: dict[str, str] = {}
 
     @property
     def state(self) -> tuple[str, int | None]:
@@ -71,9 +73,7 @@ class MessageTrace:
 
     def _log_state(self, kind: str, term: int, to: str, body: dict[str, Any]) -> None:
         """Log role, term and vote if they differ from the last known ones."""
-        role = self._roles.get(kind)
-        if role is None:
-            role = self._roles[kind] = role_of(kind)
+        role = role_of(kind)
         if role == "V" and any(body.get(word) is True for word in GRANTED):
             self._event("vote_granted", f',"st":{{"term":{term},"vote":"{to}","role":"F"}},"x":{{"to":"{to}"}}')
             self._term, self._role = term, "F"
@@ -95,10 +95,7 @@ class MessageTrace:
         self._term, self._role = term, role
 
     def _message(self, number: int, kind: str, frm: str, to: str, body: dict[str, Any]) -> str:
-        encoded = self._encoded.get(kind)
-        if encoded is None:
-            encoded = self._encoded[kind] = json.dumps(kind)
-        more = ""
+        encoded, more = _quoted(kind), ""
         term, key = body.get("term"), body.get("key")
         if type(term) is int:
             more = f',"term":{term}'

@@ -96,6 +96,17 @@ class LossyLink:
         return self.last_due
 
 
+def attributes_in(body: bytes) -> dict[int, bytes]:
+    """Return the netlink attributes in the body of a message, by their types."""
+    attributes: dict[int, bytes] = {}
+    at = 0
+    while at + 4 <= len(body):
+        size, kind = struct.unpack_from("=HH", body, at)
+        attributes[kind & 0x7FFF] = body[at + 4 : at + size]
+        at += max(4, (size + 3) & ~3)
+    return attributes
+
+
 def attribute(kind: int, data: bytes) -> bytes:
     padding = b"\0" * (-len(data) % 4)
     return struct.pack("=HH", 4 + len(data), kind) + data + padding
@@ -142,21 +153,9 @@ class PacketQueue:
             while at + 16 <= len(data):
                 size, kind = struct.unpack_from("=IH", data, at)
                 if kind == NFNL_SUBSYS_QUEUE | MSG_PACKET:
-                    packets.append(self.parse(data[at + 20 : at + size]))
+                    parts = attributes_in(data[at + 20 : at + size])
+                    packets.append((int.from_bytes(parts[PACKET_HDR][:4], "big"), parts.get(PAYLOAD, b"")))
                 at += max(16, (size + 3) & ~3)
-
-    @staticmethod
-    def parse(body: bytes) -> tuple[int, bytes]:
-        number, packet, at = 0, b"", 0
-        while at + 4 <= len(body):
-            size, kind = struct.unpack_from("=HH", body, at)
-            value = body[at + 4 : at + size]
-            if kind & 0x7FFF == PACKET_HDR:
-                number = struct.unpack_from(">I", value)[0]
-            elif kind & 0x7FFF == PAYLOAD:
-                packet = value
-            at += max(4, (size + 3) & ~3)
-        return number, packet
 
     def set_verdict(self, number: int, verdict: int, packet: bytes | None = None) -> None:
         """Accept or drop a packet; `packet` replaces its bytes."""

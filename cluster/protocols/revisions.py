@@ -38,14 +38,14 @@ class RevisionStore(Protocol):
 
 
 @contextlib.contextmanager
-def nothing_written_yet() -> Generator[None]:
-    """Turn every error inside into a DefiniteError: for the read before an operation's write."""
+def nothing_written_yet(problem: str = "nothing was written: the read before it failed") -> Generator[None]:
+    """Turn every error inside into a DefiniteError: for the steps before an operation's write, such as a read."""
     try:
         yield
     except NotLeader:
         raise
     except Exception as error:  # a client call may raise anything
-        raise DefiniteError(f"nothing was written: the read before it failed: {error}") from error
+        raise DefiniteError(f"{problem}: {error}") from error
 
 
 def change(store: RevisionStore, op: Invocation) -> Reply:

@@ -20,7 +20,7 @@ from capsize.cluster.fetch.sources import DebianPackage
 from capsize.cluster.fetch.versions import version_option
 from capsize.cluster.known_bugs import KnownBug
 from capsize.cluster.node import Command, Node, address_text
-from capsize.cluster.protocols.revisions import Versioned, change
+from capsize.cluster.protocols.revisions import Versioned, change, nothing_written_yet
 from capsize.cluster.protocols.stream import Stream
 from capsize.cluster.simulated_libraries import canonical_raft
 from capsize.cluster.system import MAP_WORKLOADS, NO_CLOCK_IN_GO, Library, NodeStatus, System, choice
@@ -149,13 +149,9 @@ class DqliteClient(Client):
 
     def invoke(self, op: Invocation) -> Reply:
         if not self.has_database:
-            try:
+            with nothing_written_yet("could not open the database"):
                 self.ask(OPEN, _text("capsize") + struct.pack("<Q", 0) + _text(""))
                 self.execute(TABLE)
-            except NotLeader:
-                raise
-            except Exception as error:  # any error: the operation itself was not sent yet
-                raise DefiniteError(f"could not open the database: {error}") from error
             self.has_database = True
         match op.f:
             case "read" | "get":

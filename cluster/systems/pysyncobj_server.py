@@ -12,10 +12,10 @@ import hashlib
 import json
 import logging
 import os
+import queue
 import signal
 import socketserver
 import sys
-import threading
 from pathlib import Path
 from typing import Any
 
@@ -221,17 +221,12 @@ class Server(socketserver.ThreadingTCPServer):
         reads = f in ("read", "get") or (f == "txn" and all(part[0] == "r" for part in request["value"]))
         if self.config["local_reads"] and reads:
             return self.ok(execute(self.map.data.copy(), f, key, request["value"]))
-        done = threading.Event()
-        outcome: list[tuple[Any, int]] = []
-
-        def changed(result: Any, reason: int) -> None:
-            outcome.append((result, reason))
-            done.set()
-
-        self.map.change(f, key, request["value"], callback=changed)
-        if not done.wait(APPLY_S):
+        outcome: queue.SimpleQueue[tuple[Any, int]] = queue.SimpleQueue()
+        self.map.change(f, key, request["value"], callback=lambda result, reason: outcome.put((result, reason)))
+        try:
+            result, reason = outcome.get(timeout=APPLY_S)
+        except queue.Empty:
             return {"type": "info", "error": f"not applied within {APPLY_S:g} s"}
-        result, reason = outcome[0]
         why = self.reasons.get(reason, str(reason))
         return self.ok(result) if why == "SUCCESS" else {"type": "fail" if why in DEFINITE else "info", "error": why}
 

@@ -57,7 +57,7 @@ class Partition(Fault):
 
     @classmethod
     def draw(cls, rng: random.Random, nth: int) -> Fault:
-        if cls.drawn:
+        if cls.drawn or cls.hits != Partition.hits:  # a preset, or a subclass with targets of its own
             return super().draw(rng, nth)
         return (cls("leader-minority", "isolate"), cls("leader", "isolate"), cls("all", "halves"))[nth % 3]
 
@@ -140,10 +140,6 @@ class LongPartition(Partition):
     is_outage = True
     min_nodes = 3
 
-    @classmethod
-    def draw(cls, rng: random.Random, nth: int) -> Fault:
-        return cls(rng.choice(cls.hits))
-
 
 def split(sides: Iterable[Sequence[str]]) -> dict[str, frozenset[str]]:
     """Return the cuts that separate these groups.
@@ -210,10 +206,6 @@ class Flapping(Partition):
     word = "flapping"
     hits = ("leader", "one", "minority")
     phase = 0.48
-
-    @classmethod
-    def draw(cls, rng: random.Random, nth: int) -> Fault:
-        return cls(rng.choice(cls.hits))
 
     def during(self, number: int, plan: Plan, active: ActiveFaults, wait: Wait) -> Mapping[str, Any]:
         opened, seen_open = 0, 0

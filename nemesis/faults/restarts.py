@@ -69,11 +69,8 @@ class KillInOrder(Kill):
         elif self.order == "reverse":
             targets = targets[::-1]
         elif not isinstance(self.order, str):
-            targets = tuple(sorted(targets, key=lambda name: self._rank(name)))
+            targets = tuple(dict.fromkeys((*(name for name in self.order if name in targets), *targets)))
         return Plan(targets)
-
-    def _rank(self, name: str) -> int:
-        return self.order.index(name) if name in self.order else len(self.order)
 
     def heal(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
         errors: Errors = {}

@@ -13,7 +13,6 @@ import click
 from capsize.api.run_config import config_from, hosts_in
 from capsize.cli import options
 from capsize.cluster.backends.cleanup import cleanup as sweep
-from capsize.cluster.containers.node_image import remove_images
 from capsize.config import Ssh, check_backend_options
 from capsize.errors import CapsizeError
 from capsize.text.formatting import terminal_line
@@ -38,6 +37,8 @@ def cleanup(label: Sequence[str], force: bool, as_json: bool, **hosts: Any) -> i
     hosts_in(ssh)  # fails on an unreadable file before anything is removed
     cleaned = [sweep(label or None, force=force)]
     if not label:
+        from capsize.cluster.containers.node_image import remove_images  # here: it imports docker
+
         cleaned.append(remove_images())
     if ssh.nodes_file:
         from capsize.cluster.backends.nodes_file import read_nodes_file

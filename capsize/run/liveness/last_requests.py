@@ -41,7 +41,7 @@ class LastRequests:
     """Create it when all faults are healed. `has_stalled`: a stall is proved, so nothing lengthens the waits."""
 
     def __init__(self, probes: Probes, waiter: Waiter, *, has_stalled: bool) -> None:
-        self._probes, self._clock, self._waiter = probes, probes.clock, waiter
+        self._probes, self._now_ns, self._waiter = probes, probes.clock.now_ns, waiter
         self._healed_ns = probes.clock.now_ns()
         self._node_s = probes.limits.after_heal_s(of_cluster=False)
         self._cluster_s = probes.limits.after_heal_s(of_cluster=not has_stalled)
@@ -55,11 +55,14 @@ class LastRequests:
 
     def cluster_left_s(self) -> float:
         """Return how much longer the cluster may take to serve."""
-        return max(0.0, (self._end_ns(self._probes.nodes, self._healed_ns, self._cluster_s) - self._now_ns()) / 1e9)
+        return self._left_s(self._cluster_s)
 
     def nodes_left_s(self) -> float:
         """Return how much longer the last node may take to serve, while the cluster does."""
-        return max(0.0, (self._end_ns(self._probes.nodes, self._healed_ns, self._node_s) - self._now_ns()) / 1e9)
+        return self._left_s(self._node_s)
+
+    def _left_s(self, limit_s: float) -> float:
+        return max(0.0, (self._deadline(self._probes.nodes, self._healed_ns, limit_s).end_ns - self._now_ns()) / 1e9)
 
     def dead(self) -> set[str]:
         """Return the nodes that have crashed and do not run. Nothing restarts them now, so no wait can help."""
@@ -147,12 +150,6 @@ class LastRequests:
         probes = self._probes
         is_failing = probes.duties.is_failing(duty, has_many_objects=probes.choice.has_spare_object)
         return is_failing and not duty.is_read and probes.choice.repetition(duty, 0) is not None
-
-    def _now_ns(self) -> int:
-        return self._clock.now_ns()
-
-    def _end_ns(self, nodes: Collection[str], since_ns: int, limit_s: float) -> int:
-        return self._deadline(nodes, since_ns, limit_s).end_ns
 
     def _deadline(self, nodes: Collection[str], since_ns: int, limit_s: float) -> Deadline:
         if self._has_stalled:  # the fault was held for a whole limit, and its outage would count
@@ -302,8 +299,8 @@ class LastRequests:
 
     def _duty_end_ns(self, duty: Duty, since_ns: int) -> int:
         if duty == Duty():
-            return self._end_ns(self._probes.nodes, since_ns, self._cluster_s)
-        return self._end_ns(duty.own_nodes, since_ns, self._node_s)
+            return self._deadline(self._probes.nodes, since_ns, self._cluster_s).end_ns
+        return self._deadline(duty.own_nodes, since_ns, self._node_s).end_ns
 
     # -- members -----------------------------------------------------------------------------------------------------
     def wait_for_members(self, excused: Collection[str]) -> list[str]:

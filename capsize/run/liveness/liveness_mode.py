@@ -275,9 +275,8 @@ class LivenessMode:
             faults = f" under {joined(experiment.period.faults)}" if experiment.period.faults else ""
             self._log(f"liveness  the cluster may be stuck{faults}; waiting for {self.waits_for}")
         is_quiet = now_ns - probes.writes.last_served_ns > ns(self._limits.suspect_s / 3)
-        if (
-            is_quiet and probes.can_write and experiment.suspects[0].name != MAJORITY_STALLED
-        ):  # the workload may have few writes
+        # The workload may have few writes.
+        if is_quiet and probes.can_write and experiment.suspects[0].name != MAJORITY_STALLED:
             probes.write_beside(experiment.period.majority)
         if experiment.has_waited or now_ns - experiment.call_ns >= ns(RECENT_S):
             probes.measure(experiment.period.majority)

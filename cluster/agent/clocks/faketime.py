@@ -15,7 +15,7 @@ import threading
 import time
 
 from capsize.cluster.agent.clocks.programs import why_not_preloaded
-from capsize.cluster.agent.host import TOOLS_ENV, RequestError
+from capsize.cluster.agent.host import TOOLS_ENV, RequestError, opened, read_text, write_text
 from capsize.cluster.agent.process_table import runs
 from capsize.cluster.agent.results import ClockReading, count_steps
 
@@ -119,8 +119,8 @@ class FaketimeClock:
         """Make the offset `offset_s` at the moment `at`, and let the clock run at `rate` times normal speed."""
         with self.lock:
             self.offset_s, self.rate = offset_s - (at - self.counts_from()) * (rate - 1.0), rate
-            with open(self.file + ".new", "w") as file:
-                file.write(f"{self.offset_s:+.6f} x{rate:g}\n")  # without a rate, libfaketime would keep the last one
+            # Without a rate, libfaketime would keep the last one.
+            write_text(self.file + ".new", f"{self.offset_s:+.6f} x{rate:g}\n")
             os.replace(self.file + ".new", self.file)
 
     def set(self, offset_s: float = 0.0, rate: float = 1.0) -> None:
@@ -210,18 +210,15 @@ def first_read(pid: int) -> float:
 
     The value lies behind the end of the file, so Python's `mmap` would refuse it: the C library maps it.
     """
-    try:
-        handle = os.open(f"/dev/shm/faketime_shm_{pid}", os.O_RDONLY | os.O_CLOEXEC)
-    except OSError:
-        return 0.0
     library = ctypes.CDLL(None)
     library.mmap.restype = ctypes.c_void_p
     library.mmap.argtypes = [ctypes.c_void_p, ctypes.c_size_t, *[ctypes.c_int] * 3, ctypes.c_long]
     library.munmap.argtypes = [ctypes.c_void_p, ctypes.c_size_t]
     try:
-        at = library.mmap(None, 4096, mmap.PROT_READ, mmap.MAP_SHARED, handle, 0)
-    finally:
-        os.close(handle)
+        with opened(f"/dev/shm/faketime_shm_{pid}", os.O_RDONLY) as handle:
+            at = library.mmap(None, 4096, mmap.PROT_READ, mmap.MAP_SHARED, handle, 0)
+    except OSError:
+        return 0.0
     if at in (None, ctypes.c_void_p(-1).value):
         return 0.0
     seconds, nanoseconds = struct.unpack("=qq", ctypes.string_at(at + 32, 16))  # after two counters and the wall clock
@@ -233,9 +230,7 @@ def first_read(pid: int) -> float:
 def reads_through_library(pid: int) -> bool:
     """Return whether a process uses the faked clock; True if it has ended meanwhile."""
     try:
-        with open(f"/proc/{pid}/maps") as file:
-            maps = file.read()
-        return "libfaketime" in maps and not why_not_preloaded(f"/proc/{pid}/exe", "")
+        return "libfaketime" in read_text(f"/proc/{pid}/maps") and not why_not_preloaded(f"/proc/{pid}/exe", "")
     except OSError:
         return True
 

@@ -9,19 +9,16 @@ import queue
 import threading
 from concurrent.futures import Future
 from functools import partial
-from typing import TYPE_CHECKING
 
 from capsize.cluster.agent.clocks import programs, vdso_clock
 from capsize.cluster.agent.clocks.faketime import FaketimeClock
 from capsize.cluster.agent.clocks.standstill import Standstill
 from capsize.cluster.agent.clocks.vdso_clock import VdsoClock
+from capsize.cluster.agent.disks.fuse import FuseDisk
 from capsize.cluster.agent.host import RequestError
+from capsize.cluster.agent.process import Process
 from capsize.cluster.agent.protocol import request
-
-if TYPE_CHECKING:
-    from capsize.cluster.agent.disks.fuse import FuseDisk
-    from capsize.cluster.agent.process import Process
-    from capsize.cluster.agent.results import ClockReading
+from capsize.cluster.agent.results import ClockReading
 
 STARTED_WITHIN_S = 5.0
 LONGEST_STANDSTILL_S = 30.0

@@ -66,10 +66,7 @@ def why_not_preloaded(program: str, path: str) -> str:
         if not head.startswith(b"\x7fELF"):
             return f"{program} is not an ELF program"
         wide, order = head[4] == 2, "<" if head[5] == 1 else ">"
-        at, size, count = (
-            struct.unpack_from(order + "Q", head, 32)[0] if wide else struct.unpack_from(order + "I", head, 28)[0],
-            *struct.unpack_from(order + "HH", head, 54 if wide else 42),
-        )
+        at, size, count = struct.unpack_from(order + ("32xQ14xHH" if wide else "28xI10xHH"), head)
         kinds = {struct.unpack_from(order + "I", head, at + size * index)[0] for index in range(count)}
         if PT_INTERP not in kinds:
             return f"{os.path.basename(program)} is linked statically, so no library can be loaded into it"

@@ -3,18 +3,17 @@
 They are stopped with ptrace, not with SIGSTOP: a node that another fault has paused must stay so, and one that is
 resumed meanwhile must not run yet.
 """
-# ruff: noqa: PTH208 (paths are strings here)
 
 from __future__ import annotations
 
 import contextlib
 import errno
 import math
-import os
-from typing import TYPE_CHECKING
+from collections.abc import Callable
 
 from capsize.cluster.agent.clocks import timer_files
 from capsize.cluster.agent.clocks.calls import FUTEX, NANOSLEEP
+from capsize.cluster.agent.clocks.deadlines import Deadlines
 from capsize.cluster.agent.clocks.tracee import (
     RESTART_BLOCK,
     RESTART_WITHOUT_HANDLER,
@@ -26,12 +25,7 @@ from capsize.cluster.agent.clocks.tracee import (
     read_time_ns,
     write_memory,
 )
-from capsize.cluster.agent.process_table import stat_of
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from capsize.cluster.agent.clocks.deadlines import Deadlines
+from capsize.cluster.agent.process_table import stat_of, threads_of
 
 POLL, EPOLL_WAIT, EPOLL_PWAIT, EPOLL_PWAIT2 = 7, 232, 281, 441
 REMAINING_TIMES = {23: (4, 1000), 270: (4, 1), 271: (2, 1)}
@@ -53,7 +47,7 @@ class Standstill:
         """Stop all threads, also those that begin meanwhile; return their processes. Raises OSError."""
         for _ in range(MAX_ROUNDS):
             pids = self._members()
-            new = [tracee for pid in pids for thread in _threads(pid) if (tracee := self._interrupt(thread))]
+            new = [tracee for pid in pids for thread in threads_of(pid) if (tracee := self._interrupt(thread))]
             if not new:
                 self._timers = timer_files.open_timers(pids, self._copies)
                 return pids
@@ -125,10 +119,3 @@ def _epoll_timeout_ns(thread: int, number: int, timeout: int) -> float:
     if number == EPOLL_PWAIT2:
         return read_time_ns(thread, timeout) if timeout else math.inf
     return math.inf if timeout & 1 << 31 else (timeout & 0xFFFFFFFF) * 10**6
-
-
-def _threads(pid: int) -> list[int]:
-    try:
-        return [int(name) for name in os.listdir(f"/proc/{pid}/task")]
-    except OSError:
-        return []

@@ -7,17 +7,13 @@ import contextlib
 import ctypes
 import os
 import struct
-from typing import TYPE_CHECKING
+from collections.abc import Iterable
 
 from capsize.cluster.agent.clocks.calls import TIMERFD_SETTIME
+from capsize.cluster.agent.clocks.offsets import SharedOffsets
 from capsize.cluster.agent.clocks.tracee import read_memory, write_memory
-from capsize.cluster.agent.host import libc, read_text
+from capsize.cluster.agent.host import libc, read_field
 from capsize.cluster.disk.sync_calls import Call
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-
-    from capsize.cluster.agent.clocks.offsets import SharedOffsets
 
 TIMERFD_GETTIME, PIDFD_OPEN, PIDFD_GETFD = 287, 434, 438
 SETTING = struct.Struct("=16sqq")
@@ -30,8 +26,8 @@ def set_deadline(call: Call, offsets: SharedOffsets) -> None:
     try:
         with contextlib.ExitStack() as copies:
             interval, deadline_ns = _unpack(read_memory(call.thread, new, SETTING.size))
-            copy = _copy(_field(f"/proc/{call.thread}/status", "Tgid"), descriptor, copies)
-            offset_ns = offsets.offset_ns(_field(f"/proc/self/fdinfo/{copy}", "clockid"))
+            copy = _copy(int(read_field(f"/proc/{call.thread}/status", "Tgid")), descriptor, copies)
+            offset_ns = offsets.offset_ns(int(read_field(f"/proc/self/fdinfo/{copy}", "clockid")))
             before = _set(copy, flags, interval, deadline_ns and max(1, deadline_ns - offset_ns))
             if old:
                 write_memory(call.thread, old, before)
@@ -60,7 +56,7 @@ def shorten(timers: list[int], length_ns: int) -> None:
     for index, timer in enumerate(timers):
         interval, left_ns = _unpack(settings[index].raw)
         if left_ns:
-            has_expired = _field(f"/proc/self/fdinfo/{timer}", "ticks") > 0  # setting it would lose that
+            has_expired = read_field(f"/proc/self/fdinfo/{timer}", "ticks") != "0"  # setting it would lose that
             _set(timer, 0, interval, 1 if has_expired else max(1, left_ns - length_ns))
 
 
@@ -82,11 +78,6 @@ def _copy(pid: int, descriptor: int, copies: contextlib.ExitStack) -> int:
     copy = _call(PIDFD_GETFD, process, descriptor, 0)
     copies.callback(os.close, copy)
     return copy
-
-
-def _field(path: str, name: str) -> int:
-    lines = (line.partition(":") for line in read_text(path).splitlines())
-    return int({key: value for key, _, value in lines}[name])
 
 
 def _call(*words: int) -> int:

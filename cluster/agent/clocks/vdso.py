@@ -4,7 +4,6 @@ Every runtime, also Go and the C library of a static program, reads the time thr
 kernel maps into each process. Before the program's first instruction, its own copy of that library's symbols is pointed
 at the functions of `clock_functions.s`. No code changes afterwards, and forked processes inherit it all.
 """
-# ruff: noqa: PTH123 (paths are strings here)
 
 from __future__ import annotations
 
@@ -16,6 +15,7 @@ from typing import NamedTuple
 
 from capsize.cluster.agent.clocks.offsets import PAGE
 from capsize.cluster.agent.clocks.tracee import Tracee, read_memory
+from capsize.cluster.agent.host import read_text
 
 CODE = bytes.fromhex(
     "83ff0b770ab8f30b00000fa3f87206ff25eb0f000053415441554189fc4989f5488b1dd91f00004489e74c89eeff15cd0f000085c0757749"
@@ -99,8 +99,7 @@ def install(tracee: Tracee, shared_id: int) -> None:
 
 def find_pages(pid: int, shared_id: int) -> int | None:
     """Return where `install` has put its pages into a process; None if it has not. Raises OSError."""
-    with open(f"/proc/{pid}/maps") as file:
-        lines = file.readlines()
+    lines = read_text(f"/proc/{pid}/maps").splitlines()
     if not lines:
         raise ProcessLookupError
     for fields in (line.split() for line in lines if "/SYSV" in line):
@@ -115,9 +114,8 @@ def seen_version(pid: int, pages: int) -> int:
 
 
 def _find_vdso(pid: int | str) -> tuple[int, int]:
-    with open(f"/proc/{pid}/maps") as file:
-        for line in file:
-            if line.endswith("[vdso]\n"):
-                start, _, end = line.split()[0].partition("-")
-                return int(start, 16), int(end, 16)
+    for line in read_text(f"/proc/{pid}/maps").splitlines():
+        if line.endswith("[vdso]"):
+            start, _, end = line.split()[0].partition("-")
+            return int(start, 16), int(end, 16)
     raise OSError(errno.ENOENT, "this kernel gives programs no vDSO")

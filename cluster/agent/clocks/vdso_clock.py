@@ -14,22 +14,18 @@ import subprocess
 import sys
 import threading
 import time
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from functools import lru_cache
-from typing import TYPE_CHECKING
 
 from capsize.cluster.agent.clocks import calls, shells, timer_files, vdso
 from capsize.cluster.agent.clocks.deadlines import Deadlines
 from capsize.cluster.agent.clocks.offsets import REALTIME, SharedOffsets
 from capsize.cluster.agent.clocks.tracee import AT_EXEC, TRACE_EXEC, Tracee
+from capsize.cluster.agent.disks.fuse import FuseDisk
 from capsize.cluster.agent.host import TOOLS_ENV
 from capsize.cluster.agent.results import ClockReading, count_steps
 from capsize.cluster.disk import sync_calls
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from capsize.cluster.agent.disks.fuse import FuseDisk
 
 OLDEST_KERNEL = (5, 8)
 LONGEST_POLL_S = 60.0

@@ -75,30 +75,26 @@ class Ext4Disk(Disk):
 
         Several nodes may get the same free device from the kernel at once: all but the first try again.
         """
-        control = os.open("/dev/loop-control", os.O_RDWR | os.O_CLOEXEC)
-        image = os.open(self.image, os.O_RDWR | os.O_CLOEXEC)
         try:
-            for attempt in range(200):
-                path = f"/dev/loop{fcntl.ioctl(control, LOOP_CTL_GET_FREE)}"
-                make_node(path)
-                loop = os.open(path, os.O_RDWR | os.O_CLOEXEC)
-                try:
-                    fcntl.ioctl(loop, LOOP_SET_FD, image)
-                except OSError as error:
-                    os.close(loop)
-                    if error.errno != errno.EBUSY:
-                        raise
-                    time.sleep(0.002 * (attempt % 10))
-                    continue
-                name = (LOOP_MARK + os.path.basename(self.image).encode())[:63]
-                info = struct.pack(LOOP_INFO, 0, 0, 0, 0, 0, 0, 0, 0, LO_FLAGS_AUTOCLEAR, name, b"", b"", 0, 0)
-                fcntl.ioctl(loop, LOOP_SET_STATUS64, info)
-                return path, loop
+            with opened("/dev/loop-control", os.O_RDWR) as control, opened(self.image, os.O_RDWR) as image:
+                for attempt in range(200):
+                    path = f"/dev/loop{fcntl.ioctl(control, LOOP_CTL_GET_FREE)}"
+                    make_node(path)
+                    loop = os.open(path, os.O_RDWR | os.O_CLOEXEC)
+                    try:
+                        fcntl.ioctl(loop, LOOP_SET_FD, image)
+                    except OSError as error:
+                        os.close(loop)
+                        if error.errno != errno.EBUSY:
+                            raise
+                        time.sleep(0.002 * (attempt % 10))
+                        continue
+                    name = (LOOP_MARK + os.path.basename(self.image).encode())[:63]
+                    info = struct.pack(LOOP_INFO, 0, 0, 0, 0, 0, 0, 0, 0, LO_FLAGS_AUTOCLEAR, name, b"", b"", 0, 0)
+                    fcntl.ioctl(loop, LOOP_SET_STATUS64, info)
+                    return path, loop
         except OSError as error:
             raise RequestError(f"no loop device for the data disk: {error}") from None
-        finally:
-            os.close(image)
-            os.close(control)
         raise RequestError("no loop device for the data disk: another process took each of 200 free ones first")
 
     def mount(self) -> None:

@@ -21,16 +21,14 @@ import signal
 import socket
 import subprocess
 import sys
-from typing import TYPE_CHECKING, Any, NoReturn
+from collections.abc import Callable
+from typing import Any, NoReturn
 
 from capsize.cluster.agent.host import libc, read_text, use_private_mounts, write_text
 from capsize.cluster.agent.image.restarts import STARTED_AFTER_S, RestartPolicy
 from capsize.cluster.agent.image.root import PID_FILE, add_prepared, fill_volumes, mount_proc, mount_root, sync_tree
 from capsize.cluster.agent.image.signals import FOR_THE_SERVER, Signals
 from capsize.cluster.agent.image.user import User
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 CLONE_NEWUTS, CLONE_NEWPID = 0x04000000, 0x20000000
 PR_CAPBSET_DROP = 24

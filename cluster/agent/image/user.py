@@ -15,9 +15,7 @@ class User:
     def __init__(self, root: str, given: str, more_groups: list[str]) -> None:
         name, _, group = given.partition(":")
         users, groups = table(root, "passwd"), table(root, "group")
-        entry = next((line for line in users if name in (line[0], line[2])), None) if name else None
-        if not name:
-            entry = next((line for line in users if line[2] == "0"), None)
+        entry = next((line for line in users if (name or "0") in (line[0], line[2])), None)
         if entry is None and name and not name.isdigit():
             sys.exit(f"the image has no user {name!r} in /etc/passwd")
         self.uid = int(entry[2]) if entry else int(name or 0)

@@ -13,7 +13,8 @@ import itertools
 import os
 import socket
 import sys
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable, Coroutine
+from typing import Any
 
 from capsize.cluster.agent.links.relay_stream import (
     BEAT_S,
@@ -24,9 +25,6 @@ from capsize.cluster.agent.links.relay_stream import (
     pack_address,
     unpack_address,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Coroutine
 
 CHECK_S = 0.3
 """If a connection is neither accepted nor refused within this time, its packets are dropped."""

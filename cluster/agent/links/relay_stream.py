@@ -10,10 +10,8 @@ import contextlib
 import enum
 import socket
 import struct
-from typing import TYPE_CHECKING, cast
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
+from collections.abc import Callable
+from typing import cast
 
 HEADER = struct.Struct(">BII")
 """The kind of a frame, the number of its connection or request, and the size of its data."""

@@ -5,13 +5,12 @@ from __future__ import annotations
 import base64
 import contextlib
 import threading
-from collections.abc import Generator
 from dataclasses import dataclass, field
 from typing import Any
 
 from capsize.cluster.node import Node
 from capsize.cluster.protocols.http_client import HttpClient, HttpStatusError
-from capsize.errors import DefiniteError
+from capsize.cluster.protocols.revisions import nothing_written_yet
 
 ROOT = {"name": "root", "password": "capsize"}
 ENABLING: tuple[tuple[str, dict[str, Any]], ...] = (
@@ -23,6 +22,7 @@ ENABLING: tuple[tuple[str, dict[str, Any]], ...] = (
 DONE_BEFORE = ("user name already exists", "role name already exists", "user name is empty", "user name not found")
 """Answers to a step of `ENABLING` that an earlier attempt took. The last two mean that etcd demands a login."""
 INVALID_TOKEN = "invalid auth token"
+NO_LOGIN = "could not log in"
 
 
 @dataclass
@@ -65,18 +65,9 @@ class Gateway:
             except HttpStatusError as error:
                 if reason_of(error) != INVALID_TOKEN:  # etcd checks the token before it proposes anything
                     raise
-        with logging_in():
+        with nothing_written_yet(NO_LOGIN):
             token = self._tokens[node.name] = send(node, "auth/authenticate", ROOT, timeout_s)["token"]
         return send(node, path, body, timeout_s, token)
-
-
-@contextlib.contextmanager
-def logging_in() -> Generator[None]:
-    """Turn every error inside into a DefiniteError, because the request itself has not been sent yet."""
-    try:
-        yield
-    except Exception as error:
-        raise DefiniteError(f"could not log in: {error}") from error
 
 
 def send(node: Node, path: str, body: object, timeout_s: float, token: str | None = None) -> Any:

@@ -24,6 +24,7 @@ from typing import Any, NoReturn
 from capsize.cluster.client import Client
 from capsize.cluster.node import Node
 from capsize.cluster.protocols.http_client import HttpClient, HttpStatusError, post_json
+from capsize.cluster.protocols.revisions import nothing_written_yet
 from capsize.cluster.systems.etcd.gateway import encode
 from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation, Reply, Value
@@ -103,9 +104,8 @@ class EtcdLockClient(Client):
         token: Value = None if ended else int(granted["kvs"][0]["create_revision"])
         lock = Lock(owner, lease, threading.Event(), sure_until_s)
         self.held[key] = lock
-        threading.Thread(
-            target=self._keep_alive, args=(lock,), name=f"keep-alive {self.node.name}", daemon=True
-        ).start()
+        name = f"keep-alive {self.node.name}"
+        threading.Thread(target=self._keep_alive, args=(lock,), name=name, daemon=True).start()
         if keep_s and not ended:
             self._keep(lock, keep_s)
         meta = {**_meta(answer, self.node), "lease": lease, "ttl_s": self.ttl_s}
@@ -120,10 +120,8 @@ class EtcdLockClient(Client):
     def _lease(self) -> str:
         """Return the id of a new lease; raises DefiniteError on any error, because no lock uses the lease yet."""
         self.http.timeout_s = self.timeout_s
-        try:
+        with nothing_written_yet("could not get a lease"):
             return str(self.http.post("/v3/lease/grant", {"TTL": self.ttl_s})["ID"])
-        except Exception as error:  # any error: an unknown lease locks nothing
-            raise DefiniteError(f"could not get a lease: {error}") from error
 
     def _give_up(self, lease: str, error: Exception) -> NoReturn:
         """Revoke the lease after an error: if it is gone then, the lock is certainly not held; else it is unknown."""

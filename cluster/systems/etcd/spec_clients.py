@@ -9,8 +9,9 @@ from typing import Any
 from capsize.cluster.client import Client
 from capsize.cluster.node import Node
 from capsize.cluster.protocols.http_client import HttpStatusError
+from capsize.cluster.protocols.revisions import nothing_written_yet
 from capsize.cluster.systems.etcd.client import raise_if_definite
-from capsize.cluster.systems.etcd.gateway import Gateway, encode, logging_in, reason_of, send
+from capsize.cluster.systems.etcd.gateway import NO_LOGIN, Gateway, encode, reason_of, send
 from capsize.history.operation import Invocation, Reply, freeze, thaw
 
 REFUSALS = frozenset(
@@ -121,7 +122,7 @@ class AuthClient(SpecClient):
 
     def open(self) -> None:
         super().open()
-        with logging_in():
+        with nothing_written_yet(NO_LOGIN):
             self._gateway.enable_auth(self._node, self.timeout_s)
 
     def add_user(self, user: str, password: str) -> None:
@@ -155,7 +156,7 @@ class AuthClient(SpecClient):
         self._post("kv/put", **self._range(key), value=encode(value))
 
     def put_as(self, user: str, password: str, key: str, value: str) -> str | None:
-        with logging_in():
+        with nothing_written_yet(NO_LOGIN):
             token = self._token(user, password)
         if token is None:
             return TRY_AGAIN

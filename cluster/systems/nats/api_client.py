@@ -72,5 +72,7 @@ class ApiClient(Client):
         return answer_of(message)
 
     def _connection(self) -> NatsConnection:
-        self._bucket.timeout_s = self.timeout_s
-        return self._bucket.connected
+        connection = self._bucket.connection
+        assert connection is not None
+        connection.tcp.timeout_s = self.timeout_s
+        return connection

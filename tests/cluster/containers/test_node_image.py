@@ -39,7 +39,7 @@ def test_copied_images_and_those_of_other_versions_are_removed_unless_a_run_uses
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     images = Images()
-    monkeypatch.setattr(docker_engine, "connect", lambda _: SimpleNamespace(images=images))
+    monkeypatch.setattr("capsize.cluster.containers.node_image.connect", lambda _: SimpleNamespace(images=images))
     cleaned = remove_images()
     current = docker_engine._image_of(docker_engine.BASE)[0]
     assert [*images.left] == ["capsize-node:used", current, "made-from-ours:1", "shop-kv:latest"]
@@ -51,5 +51,5 @@ def test_without_an_engine_there_is_nothing_to_remove(monkeypatch: pytest.Monkey
     def refuse(_: int) -> None:
         raise BackendError("no Docker engine answers")
 
-    monkeypatch.setattr(docker_engine, "connect", refuse)
+    monkeypatch.setattr("capsize.cluster.containers.node_image.connect", refuse)
     assert remove_images().removed == []

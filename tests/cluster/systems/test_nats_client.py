@@ -177,6 +177,8 @@ def test_a_read_returns_what_the_leader_holds_whatever_the_client_expects(
 class Replicas(NatsConnection):
     """A connection to n1. Each server holds messages (sequence number -> value); they get requests in this order."""
 
+    tcp = SimpleNamespace()
+
     def __init__(self, held: Mapping[str, Mapping[int, bytes]], order: Sequence[str]) -> None:
         self.held, self.order = held, itertools.cycle(order)
         self.inbox, self.count, self.info = "inbox", 0, {"server_id": "n1"}
