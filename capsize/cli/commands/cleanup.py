@@ -45,8 +45,8 @@ def cleanup(label: Sequence[str], force: bool, as_json: bool, **hosts: Any) -> i
         from capsize.cluster.backends.ssh_cleanup import sweep_hosts
         from capsize.cluster.backends.ssh_connection import Connector
 
-        hosts = read_nodes_file(Path(ssh.nodes_file).expanduser())
-        cleaned += sweep_hosts(hosts, Connector.of(ssh), label or None, force=force)
+        machines = read_nodes_file(Path(ssh.nodes_file).expanduser())
+        cleaned += sweep_hosts(machines, Connector.of(ssh), label or None, force=force)
     removed = [line for each in cleaned for line in each.removed]
     spared = [line for each in cleaned for line in each.spared]
     stuck = [line for each in cleaned for line in each.stuck]
