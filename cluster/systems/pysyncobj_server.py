@@ -222,7 +222,11 @@ class Server(socketserver.ThreadingTCPServer):
         if self.config["local_reads"] and reads:
             return self.ok(execute(self.map.data.copy(), f, key, request["value"]))
         outcome: queue.SimpleQueue[tuple[Any, int]] = queue.SimpleQueue()
-        self.map.change(f, key, request["value"], callback=lambda result, reason: outcome.put((result, reason)))
+
+        def changed(result: Any, reason: int) -> None:
+            outcome.put((result, reason))
+
+        self.map.change(f, key, request["value"], callback=changed)
         try:
             result, reason = outcome.get(timeout=APPLY_S)
         except queue.Empty:
