@@ -6,14 +6,11 @@ Mutants that override different methods can be combined.
 
 from __future__ import annotations
 
-import difflib
-import importlib
-import pkgutil
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from functools import cache
 from typing import Any, TypeVar
 
+from ..registry import Registry
 from ..runtime.recovery import Recovery
 
 
@@ -45,7 +42,8 @@ class Mutant:
         return self.needs_scenario or has_flag or issubclass(self.override, Recovery)
 
 
-MUTANTS: dict[str, Mutant] = {}
+MUTANTS = Registry[Mutant](__name__, "mutant", UnknownMutant)
+catalogue, find = MUTANTS.catalogue, MUTANTS.find
 C = TypeVar("C")
 
 
@@ -62,33 +60,7 @@ def mutant(
     return register
 
 
-def catalogue() -> tuple[Mutant, ...]:
-    """Return every mutant, by name."""
-    _load()
-    return tuple(MUTANTS[name] for name in sorted(MUTANTS))
-
-
-def find(names: Sequence[str]) -> list[Mutant]:
-    """Return the mutants of these names. Raises UnknownMutant, with the nearest known name."""
-    _load()
-    chosen: list[Mutant] = []
-    for name in names:
-        if name not in MUTANTS:
-            near = difflib.get_close_matches(name, MUTANTS, n=1)
-            hint = f"did you mean {near[0]!r}?" if near else f"known: {', '.join(sorted(MUTANTS))}"
-            raise UnknownMutant(f"unknown mutant {name!r}; {hint}")
-        chosen.append(MUTANTS[name])
-    return chosen
-
-
 def with_mutants(clean: type[C], names: Sequence[str]) -> type[C]:
     """Return a class of the reference Raft with these mutants; the class itself if none of them is in it."""
     overrides = [item.override for item in find(names) if issubclass(item.override, clean)]
     return type(f"Mutated{clean.__name__}", tuple(overrides), {}) if overrides else clean
-
-
-@cache
-def _load() -> None:
-    """Import the modules that register mutants; here, because they import this one."""
-    for module in pkgutil.iter_modules(__path__):
-        importlib.import_module(f"{__name__}.{module.name}")

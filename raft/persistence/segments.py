@@ -180,13 +180,9 @@ class SegmentedLog:
         return all(HEADER.unpack_from(content, at)[2] <= offset for at in behind)
 
     def cut_torn_tail(self, segment: Segment) -> None:
-        """Remove a torn tail, and sync the removal."""
-        descriptor = self.files.open(segment.path)
-        try:
-            self.files.truncate(descriptor, segment.end)
-            self.files.sync(descriptor)
-        finally:
-            self.files.close(descriptor)
+        """Remove the torn tail of the newest segment, and sync the removal."""
+        self.files.truncate(self._descriptor(), segment.end)
+        self.files.sync(self._descriptor())
 
     # -- writing: nothing is durable before `sync` -----------------------------------------------------------
     def append(self, entries: Iterable[Entry]) -> None:

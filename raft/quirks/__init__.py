@@ -6,16 +6,13 @@ Like a mutant, a quirk is a subclass that overrides a few methods. Every module 
 
 from __future__ import annotations
 
-import difflib
-import importlib
-import pkgutil
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from functools import cache
 from typing import Any, TypeVar, cast
 
 from ..core import Core
 from ..persistence.storage import DiskStorage
+from ..registry import Registry
 from ..settings import Settings
 from ..state_machine import StateMachine
 
@@ -49,51 +46,22 @@ class Quirk:
     """Why it cannot exist in the simulator; "" if it can."""
 
 
-QUIRKS: dict[str, Quirk] = {}
+QUIRKS = Registry[Quirk](__name__, "quirk", UnknownQuirk)
+catalogue, find = QUIRKS.catalogue, QUIRKS.find
 
 
-def quirk(
-    name: str,
-    behaviour: str,
-    *,
-    also: Sequence[type[Any]] = (),
-    settings: Mapping[str, Any] | None = None,
-    declares: Mapping[str, Any] | None = None,
-    without: Sequence[str] = (),
-    slowdown: int = 1,
-    min_nodes: int = 1,
-    real_only: str = "",
-) -> Callable[[type[T]], type[T]]:
-    """Register a class as the quirk `name`. `also`: its subclasses of other classes. `Quirk` explains the rest."""
+def quirk(name: str, behaviour: str, *, also: Sequence[type[Any]] = (), **traits: Any) -> Callable[[type[T]], type[T]]:
+    """Register a class as the quirk `name`. `also`: its subclasses of other classes. `traits`: fields of `Quirk`."""
 
     def register(override: type[T]) -> type[T]:
         assert name not in QUIRKS, name
         overrides = (override, *also)
-        is_simulated = any(issubclass(item, SIMULATED) for item in overrides)
-        why_not = real_only or ("" if is_simulated else "the simulator runs no server around the core")
-        QUIRKS[name] = Quirk(
-            name, behaviour, overrides, settings or {}, declares or {}, tuple(without), slowdown, min_nodes, why_not
-        )
+        if not any(issubclass(item, SIMULATED) for item in overrides):
+            traits.setdefault("real_only", "the simulator runs no server around the core")
+        QUIRKS[name] = Quirk(name, behaviour, overrides, **traits)
         return override
 
     return register
-
-
-def catalogue() -> tuple[Quirk, ...]:
-    """Return every quirk, by name."""
-    _load()
-    return tuple(QUIRKS[name] for name in sorted(QUIRKS))
-
-
-def find(names: Sequence[str]) -> list[Quirk]:
-    """Return the quirks of these names, each once. Raises UnknownQuirk, with the nearest known name."""
-    for name in names:
-        _load()
-        if name not in QUIRKS:
-            near = difflib.get_close_matches(name, QUIRKS, n=1)
-            hint = f"did you mean {near[0]!r}?" if near else f"known: {', '.join(sorted(QUIRKS))}"
-            raise UnknownQuirk(f"unknown quirk {name!r}; {hint}")
-    return [QUIRKS[name] for name in dict.fromkeys(names)]
 
 
 def with_quirks(cls: type[T], names: Sequence[str]) -> type[T]:
@@ -116,10 +84,3 @@ def _extended(override: type[Any]) -> type[Any]:
     raft = __name__.rpartition(".")[0]
     clean = (base for base in override.__mro__ if base.__module__.startswith(f"{raft}."))
     return next(base for base in clean if not base.__module__.startswith(__name__))
-
-
-@cache
-def _load() -> None:
-    """Import the modules that register quirks; here, because they import this one."""
-    for module in pkgutil.iter_modules(__path__):
-        importlib.import_module(f"{__name__}.{module.name}")
