@@ -9,14 +9,14 @@ from __future__ import annotations
 import heapq
 import random
 from collections.abc import Callable, Generator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import chain
 from typing import Any, NoReturn
 
-from capsize.analysis.simulation.facts import Crash
+from capsize.analysis.simulation.facts import BrokenRule, Crash
 from capsize.errors import AdapterError
 from capsize.simulator.checks.message_flood import CHECK_INTERVAL_US, Traffic
-from capsize.simulator.checks.violations import Violated, Violation, parse_violation
+from capsize.simulator.checks.violations import Cause, Violated, parse_violation
 from capsize.simulator.drivers.core import MAX_NODES, About, Answer, Event
 from capsize.simulator.drivers.tracing import in_true_time
 from capsize.simulator.members import MEMBERS_CHANGED, Configuration, parse_configuration
@@ -96,7 +96,7 @@ class World:
         self.traffic = Traffic(settings.load.rate)
         self.recorder = Recorder(about, detailed=record)
         self.crashes: list[Crash] = []
-        self.violation: Violation | None = None
+        self.violation: BrokenRule | None = None
         """A rule that a core broke; `until` has raised Violated then."""
         self.clocks_stopped = False
         self.hooks = Hooks()
@@ -366,17 +366,19 @@ class World:
                 self.recorder.record_vote(node, self.now, step)
                 self.hooks.voted(node, step[2], step[3])
             elif effect == "violation":
-                self.violate(node, parse_violation(step, node.name, self.now))
+                self.violate(node, *parse_violation(step, node.name, self.now))
             else:
                 raise AdapterError(
                     f"the core's answer has the unknown step {step!r:.200}; see docs/reference/driver-protocol.md"
                 )
         return self._finish(node)
 
-    def violate(self, node: SimulatedNode, violation: Violation) -> NoReturn:
+    def violate(self, node: SimulatedNode, rule: BrokenRule, causes: Sequence[Cause] = ()) -> NoReturn:
         """End the run, because a node broke a rule. Raises Violated."""
-        self.violation = violation
-        self.recorder.record_violation(node, self.now, violation.name)
+        if self.recorder.records_messages:
+            rule = replace(rule, messages=[self.recorder.message_id(cause, node.name) for cause in causes])
+        self.violation = rule
+        self.recorder.record_violation(node, self.now, rule.name)
         raise Violated
 
     def _dies_after_write(self, node: SimulatedNode, batch: Mapping[str, Any]) -> bool:

@@ -16,7 +16,7 @@ from typing import Any
 
 import pytest
 
-from capsize.simulator.nemesis import load
+from capsize.simulator.nemesis.supported import load
 from capsize.suite.testbeds.simulated import SimulatedCore, close, simulated_testbed
 from capsize.suite.trial import TrialResult
 

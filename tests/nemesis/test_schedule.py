@@ -22,7 +22,7 @@ from capsize.nemesis.faults.partition import Partition
 from capsize.nemesis.faults.shaping import Shaping
 from capsize.nemesis.schedule import generate_schedule, parse
 from capsize.run.plan.planner import plan_run
-from capsize.simulator.nemesis import conditions_of
+from capsize.simulator.nemesis.supported import conditions_of
 
 USUAL = choose(["kill-leader", "partition", "pause-disk"])
 

@@ -16,7 +16,7 @@ from capsize.config import check_between, parse_options
 from capsize.credentials import refuse_masked
 from capsize.errors import UsageError
 from capsize.raft.mutants import UnknownMutant, find
-from capsize.simulator.nemesis import load as load_schedule
+from capsize.simulator.nemesis.supported import load as load_schedule
 from capsize.suite.testbeds.scripts import in_turn, load_scripts, names_file, playable_scripts, trials_of
 from capsize.suite.testbeds.simulated import SimulatedCore, simulated_testbed
 from capsize.suite.trial import ScriptTrial, Trial, read_trial

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from capsize.analysis.checkers import run_checkers
 from capsize.analysis.simulation.evidence import SimulatedEvidence
-from capsize.analysis.simulation.facts import BrokenRule, SimulationFacts
+from capsize.analysis.simulation.facts import SimulationFacts
 from capsize.history.verdict import Verdict
 from capsize.simulator.run import Run
 
@@ -24,7 +24,7 @@ def evidence_of(run: Run) -> SimulatedEvidence:
         changes_members=run.changes_members,
         min_successes=run.min_successes if run.settings.load.only is None else 1,  # a shrunk trial has few requests
         crashes=world.crashes,
-        broken_rule=_broken_rule(run),
+        broken_rule=world.violation,
         missed=run.missed,
         stalls=run.liveness.stalls,
         not_recovered=run.not_recovered,
@@ -39,13 +39,3 @@ def evidence_of(run: Run) -> SimulatedEvidence:
         answered=run.world.events_answered,
     )
     return SimulatedEvidence(facts=facts, recorded=run.history(), events=run.facts)
-
-
-def _broken_rule(run: Run) -> BrokenRule | None:
-    violation, recorder = run.world.violation, run.world.recorder
-    if violation is None:
-        return None
-    messages = None
-    if recorder.records_messages:
-        messages = [recorder.message_id(cause, violation.node) for cause in violation.causes]
-    return BrokenRule(violation.node, violation.at_us, violation.name, violation.sentence, violation.advice, messages)

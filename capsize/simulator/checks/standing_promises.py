@@ -6,9 +6,8 @@ from collections import deque
 from collections.abc import Collection, Sequence
 from typing import Any
 
-from capsize.analysis.simulation.facts import STANDING, Check, Obstacle
+from capsize.analysis.simulation.facts import STANDING, BrokenRule, Check, Obstacle
 from capsize.errors import AdapterError
-from capsize.simulator.checks.violations import Violation
 from capsize.simulator.members import Configuration
 from capsize.simulator.node import SimulatedNode
 from capsize.simulator.world import World
@@ -37,7 +36,7 @@ class StandingPromises:
         return True
 
     def _fail(self, node: SimulatedNode, promise: Check, sentence: str) -> None:
-        self._world.violate(node, Violation(node.name, self._world.now, str(promise), sentence, "", ()))
+        self._world.violate(node, BrokenRule(node.name, self._world.now, str(promise), sentence, ""))
 
     def on_role_changed(self, node: SimulatedNode) -> None:
         """Check that a node which begins an election is a voter. Raises Violated."""

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from capsize.analysis.simulation.facts import BrokenRule
 from capsize.errors import AdapterError
 from capsize.text.formatting import visible
 
@@ -26,24 +27,12 @@ class Cause:
     kind: str | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class Violation:
-    """What a core reported. Its texts are on one line, bounded, and without control characters."""
-
-    node: str
-    at_us: int
-    name: str
-    sentence: str
-    advice: str
-    causes: tuple[Cause, ...]
-
-
 class Violated(Exception):
     """A core reported a violation, which ends the run."""
 
 
-def parse_violation(step: Sequence[Any], node: str, at_us: int) -> Violation:
-    """Return the violation of a step. Advice and messages may be missing. Raises AdapterError with what is wrong."""
+def parse_violation(step: Sequence[Any], node: str, at_us: int) -> tuple[BrokenRule, list[Cause]]:
+    """Return the rule of a step, and its causes. Advice and messages may be missing. Raises AdapterError."""
 
     def refuse(expected: str, value: object) -> AdapterError:
         got = visible(repr(value), 120)
@@ -71,7 +60,7 @@ def parse_violation(step: Sequence[Any], node: str, at_us: int) -> Violation:
                 'a message must be like {"from": 2, "to": 1, "data": …}, or have "kind" instead of "data"', message
             )
         causes.append(cause)
-    return Violation(node, at_us, name, _one_line(sentence), _one_line(advice or ""), tuple(causes))
+    return BrokenRule(node, at_us, name, _one_line(sentence), _one_line(advice or "")), causes
 
 
 def _parse_cause(message: Any) -> Cause | None:

@@ -6,7 +6,3 @@ triggers   waits for elections, terms and other steps
 admin      the operator: requests snapshots, transfers and changes of members
 log        records all this as events of the history
 """
-
-from capsize.simulator.nemesis.supported import conditions_of, load, why_not
-
-__all__ = ["conditions_of", "load", "why_not"]

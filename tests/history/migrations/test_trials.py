@@ -6,7 +6,7 @@ from specimens import unpack
 
 from capsize.simulator.drivers.reference import OWN_FAILPOINTS
 from capsize.simulator.generator import settings_from
-from capsize.simulator.nemesis import why_not
+from capsize.simulator.nemesis.supported import why_not
 from capsize.suite.trial import Trial
 
 

@@ -100,10 +100,10 @@ def test_the_report_has_a_short_headline_and_escaped_advice(tmp_path: Path) -> N
 
 def test_texts_and_messages_are_bounded() -> None:
     step = ["violation", "a", "\x1b[31m" + "x" * 9000, None, [{"from": 1, "to": 2, "kind": "Ping"}] * 99]
-    violation = parse_violation(step, "n1", 0)
+    violation, causes = parse_violation(step, "n1", 0)
     assert "\x1b" not in violation.sentence
     assert len(violation.sentence) < MAX_TEXT + 50
-    assert len(violation.causes) == MAX_CAUSES
+    assert len(causes) == MAX_CAUSES
 
 
 @pytest.mark.parametrize(
