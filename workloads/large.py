@@ -7,12 +7,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from capsize.cluster.client import Client, GuardedClient
+from capsize.cluster.client import GuardedClient
 from capsize.history.operation import Invocation, Reply, Unordered, Value, freeze
+from capsize.workloads.framework.workload import with_wrapped_clients
 from capsize.workloads.register import Registers
 
 if TYPE_CHECKING:
-    from capsize.cluster.node import Node
     from capsize.cluster.system import System
 
 SIZES = {64: 50_000, 8: 5_000, 1: 500}
@@ -26,14 +26,7 @@ class LargeRegisters(Registers):
     ops_per_key = 60
 
     def fit(self, system: System) -> System:
-        system = super().fit(system)
-        make = system.client
-
-        def client(node: Node, process: int) -> Client:
-            return Enlarging(make(node, process))
-
-        system.client = client  # type: ignore[method-assign]
-        return system
+        return with_wrapped_clients(super().fit(system), Enlarging)
 
 
 class Enlarging(GuardedClient):

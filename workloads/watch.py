@@ -16,10 +16,9 @@ from capsize.checker.workloads.watch import every_change_once
 from capsize.cluster.client import Client, GuardedClient
 from capsize.cluster.cluster import READY_KEY
 from capsize.history.operation import Invocation, Reply, Value
-from capsize.workloads.framework.workload import Workload
+from capsize.workloads.framework.workload import Workload, with_wrapped_clients
 
 if TYPE_CHECKING:
-    from capsize.cluster.node import Node
     from capsize.cluster.system import System
 
 AGAIN = 0.2
@@ -68,14 +67,7 @@ class Watches(Workload):
         return [Invocation("replay")]
 
     def fit(self, system: System) -> System:
-        system = super().fit(system)
-        make = system.client
-
-        def client(node: Node, process: int) -> Client:
-            return Watcher(self, make(node, process))
-
-        system.client = client  # type: ignore[method-assign]
-        return system
+        return with_wrapped_clients(super().fit(system), lambda client: Watcher(self, client))
 
 
 class Watcher(GuardedClient):

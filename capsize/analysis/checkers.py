@@ -47,7 +47,7 @@ from capsize.cluster.roles import client_names
 from capsize.errors import StoreError
 from capsize.history.edits import with_cells
 from capsize.history.json_object import JsonObject
-from capsize.history.verdict import Axis, Finding, Verdict, merge
+from capsize.history.verdict import Anomaly, Axis, Finding, Verdict, merge, with_each_anomaly
 from capsize.trace.logs.self_reports import find_reports, find_uncaught
 
 WORKLOAD = "workload"
@@ -213,13 +213,9 @@ OF_SOUND_PART = (WORKLOAD, "polled-state", "evidence")
 """The checks of a history that breaks off. The others would miss faults and requests that the nodes' files show."""
 
 
-def _without_nodes(verdict: Verdict) -> Verdict:
-    """Return a verdict whose operations name no node: a client that routes its requests may have used any."""
-    anomalies = (
-        replace(anomaly, operations=tuple(replace(op, node=None) for op in anomaly.operations))
-        for anomaly in verdict.anomalies
-    )
-    return replace(verdict, anomalies=tuple(anomalies))
+def _without_nodes(anomaly: Anomaly) -> Anomaly:
+    """Return an anomaly whose operations name no node: a client that routes its requests may have used any."""
+    return replace(anomaly, operations=tuple(replace(op, node=None) for op in anomaly.operations))
 
 
 def run_checkers(evidence: Evidence) -> CheckResults:
@@ -242,7 +238,7 @@ def run_checkers(evidence: Evidence) -> CheckResults:
 
     if not isinstance(evidence, SimulatedEvidence) and evidence.system.client_routes:
         history = with_cells(history, list(range(len(history))), node=-1)
-        results = {name: list(map(_without_nodes, verdicts)) for name, verdicts in results.items()}
+        results = {name: [with_each_anomaly(each, _without_nodes) for each in its] for name, its in results.items()}
 
     def merge_with(of_workload: Sequence[Verdict]) -> Verdict:
         by_checker = {**results, WORKLOAD: of_workload}

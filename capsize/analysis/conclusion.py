@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 from capsize.checker.models import Model
 from capsize.checker.models.model import SpecError
 from capsize.history.columns import History
-from capsize.history.verdict import Verdict
+from capsize.history.verdict import Verdict, with_each_anomaly
 
 if TYPE_CHECKING:
     from capsize.analysis.evidence import Evidence
@@ -51,8 +51,7 @@ def conclude(results: CheckResults, *, on_verdict: OnVerdict | None = None, find
         if evidence.timeline.groups:
             from capsize.history.cluster.by_group import with_group_of_key
 
-            anomalies = tuple(with_group_of_key(anomaly, results.history) for anomaly in verdict.anomalies)
-            verdict = replace(verdict, anomalies=anomalies)
+            verdict = with_each_anomaly(verdict, lambda anomaly: with_group_of_key(anomaly, results.history))
     if finds_causes:
         verdict = _with_assumptions(verdict, results)
     verdict = _diagnose(verdict, results.history, evidence)

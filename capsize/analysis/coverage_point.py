@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any
 
 from capsize.history.migrations.coverage import migrate_count, migrate_point, migrate_result
+from capsize.history.records import SparseRecord
 
 
 class Leadership(StrEnum):
@@ -28,7 +29,7 @@ WORDS: Mapping[str, str] = {
 
 
 @dataclass(frozen=True, slots=True)
-class CoveragePoint:
+class CoveragePoint(SparseRecord):
     """`label` is for people. The other fields are set if the situation is a fault in a state of the cluster."""
 
     label: str
@@ -57,10 +58,6 @@ class CoveragePoint:
     def state(self) -> str | None:
         """The leadership with the condition."""
         return None if self.leadership is None else _state(self.leadership, self.condition)
-
-    def to_json(self) -> dict[str, str]:
-        """Return the fields that are set."""
-        return {name: value for name, value in asdict(self).items() if value is not None}
 
     @classmethod
     def from_json(cls, stored: Mapping[str, Any]) -> CoveragePoint:

@@ -25,6 +25,7 @@ from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.formats.blocks import parse_json
 from capsize.history.formats.jsonl import load_sound_part
+from capsize.history.json_object import JsonObject
 from capsize.history.store import HISTORY, RAFT_LOG, RUN
 from capsize.trace.clocks.log_time import logged_at_ns
 from capsize.trace.clocks.offsets import ClockOffset, on_one_clock, one_way_delays
@@ -129,8 +130,7 @@ class Evidence:
 
     def traces(self) -> list[TraceFile]:
         """Return the collected trace files that run.json names."""
-        paths = [self.folder / "nodes" / node / name for node, names in self._named_traces() for name in names]
-        return [TraceFile(path) for path in paths if path.is_file()]
+        return [TraceFile(path) for _, _, path in self._named_traces() if path.is_file()]
 
     def traces_on_one_clock(self) -> Sequence[Iterable[TraceEvent]]:
         """Return the traces with the offsets between the hosts' clocks taken out."""
@@ -151,11 +151,10 @@ class Evidence:
         """Return the file of this name of each node that has one."""
         return {node: path for node in self.nodes if (path := self.folder / "nodes" / node / name).is_file()}
 
-    def _named_traces(self) -> list[tuple[str, list[str]]]:
-        """Return each node with the names of the traces that it should have written."""
-        named = self.run.get("traces")
-        by_node: Mapping[str, Any] = named if isinstance(named, Mapping) else {}
-        return [(str(node), [str(name) for name in names]) for node, names in by_node.items()]
+    def _named_traces(self) -> list[tuple[str, str, Path]]:
+        """Return the node, the name and the path of each trace that should have been written."""
+        named = JsonObject.of(self.run.get("traces"))
+        return [(node, name, self.folder / "nodes" / node / name) for node in named for name in named.texts(node)]
 
     def wall_offset_ns(self) -> int | None:
         """Return how far the nodes' wall clock was ahead of the monotonic one; None if there was not one such value.
@@ -225,10 +224,9 @@ class Evidence:
     def missing_traces(self) -> dict[str, list[str]]:
         """Return the traces that run.json names but that are missing or empty, by node."""
         missing: dict[str, list[str]] = {}
-        for node, names in self._named_traces():
-            for name in names:
-                if not _holds_anything(self.folder / "nodes" / node / name):
-                    missing.setdefault(node, []).append(name)
+        for node, name, path in self._named_traces():
+            if not path.is_file() or not path.stat().st_size:
+                missing.setdefault(node, []).append(name)
         return missing
 
 
@@ -236,10 +234,6 @@ def _json_lines(path: Path, *, containing: bytes = b"") -> Iterator[dict[str, An
     """Yield the lines of a JSON log, without one that is incomplete."""
     lines = path.read_bytes().splitlines(keepends=True)
     yield from (parse_json(line) for line in lines if containing in line and line.endswith(b"}\n"))
-
-
-def _holds_anything(path: Path) -> bool:
-    return path.is_file() and path.stat().st_size > 0
 
 
 def _lines(path: Path) -> Iterator[str]:

@@ -56,11 +56,6 @@ class Ignored:
     """The names of its other problems."""
     exit_code: int
 
-    @property
-    def passes(self) -> bool:
-        """Whether the run is invalid, and passes all the same."""
-        return bool(self.names) and self.exit_code == 0
-
     def __str__(self) -> str:
         """Return what was ignored and what follows from it; "" if nothing was."""
         if not self.names:

@@ -16,7 +16,7 @@ from capsize.cluster.known_bugs import KnownBug
 from capsize.history.cluster.timeline import RecordedFault, Timeline
 from capsize.history.cluster.upgrades import Stage, list_changes, stages
 from capsize.history.json_object import JsonObject
-from capsize.history.verdict import Anomaly, BugReference, Verdict
+from capsize.history.verdict import Anomaly, BugReference, Verdict, with_each_anomaly
 
 
 def with_known_bugs(
@@ -49,7 +49,7 @@ def with_known_bugs(
         bug = next((bug for bug in running if _matches(anomaly, bug, timeline)), None)
         return anomaly if bug is None else replace(anomaly, known_bug=BugReference(bug.name, bug.title, bug.link))
 
-    return replace(verdict, anomalies=tuple(map(matched, verdict.anomalies)))
+    return with_each_anomaly(verdict, matched)
 
 
 def _is_in(bug: KnownBug, stage: Stage) -> bool:

@@ -17,7 +17,7 @@ from capsize.gc_pause import uncollected
 from capsize.history.cluster.clock_changes import skips_in, without_skips
 from capsize.history.cluster.rollbacks import is_recovering, rollbacks_of
 from capsize.history.cluster.roster import Roster
-from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
+from capsize.history.verdict import Anomaly, Axis, Finding, Verdict, with_each_anomaly
 from capsize.trace.clocks.log_time import written_time
 from capsize.trace.election_log import RULES, Line, election_traces, read_log
 from capsize.trace.events import LOGGED_NS, TraceEvent
@@ -96,9 +96,10 @@ def _check_elections(evidence: Evidence) -> list[Verdict]:
     if not verdict.figures["judged"]:
         return [_skip_elections("the nodes' logs show no election of one cluster")]
     if offset_ns is None or origin_ns is None:
-        return [_remove_times(verdict)]
+        return [with_each_anomaly(verdict, _without_times)]
     if not all(event.get("mono") for anomaly in verdict.anomalies for event in anomaly.events):
-        verdict = _with_logged_times(_remove_times(verdict), logs, evidence)  # a line of the proof has no time zone
+        # A line of the proof has no time zone.
+        verdict = _with_logged_times(with_each_anomaly(verdict, _without_times), logs, evidence)
     if evidence.disks and evidence.run.get("durable") is True:
         return [verdict, check_votes(traces, evidence.disks, origin_ns)]
     return [verdict]
@@ -119,20 +120,12 @@ def _add_times(verdict: Verdict, origin_ns: int | None) -> Verdict:
             return anomaly
         return replace(anomaly, details={**anomaly.details, "at_s": round((max(seen) - origin_ns) / 1e9, 3)})
 
-    return replace(verdict, anomalies=tuple(map(add_time, verdict.anomalies)))
+    return with_each_anomaly(verdict, add_time)
 
 
-def _remove_times(verdict: Verdict) -> Verdict:
-    """Return `verdict` without the monotonic times of its events, which are unknown."""
-    return replace(
-        verdict,
-        anomalies=tuple(
-            replace(
-                anomaly, events=tuple({key: event[key] for key in event if key != "mono"} for event in anomaly.events)
-            )
-            for anomaly in verdict.anomalies
-        ),
-    )
+def _without_times(anomaly: Anomaly) -> Anomaly:
+    """Return `anomaly` without the monotonic times of its events, which are unknown."""
+    return replace(anomaly, events=tuple({key: each[key] for key in each if key != "mono"} for each in anomaly.events))
 
 
 def _with_logged_times(verdict: Verdict, logs: Sequence[Sequence[Line]], evidence: Evidence) -> Verdict:
@@ -150,5 +143,4 @@ def _with_logged_times(verdict: Verdict, logs: Sequence[Sequence[Line]], evidenc
             return event
         return {**event, LOGGED_NS: time_ns + max(0, written.step_ns - SHOWN_STEP_NS)}
 
-    anomalies = (replace(anomaly, events=tuple(map(with_time, anomaly.events))) for anomaly in verdict.anomalies)
-    return replace(verdict, anomalies=tuple(anomalies))
+    return with_each_anomaly(verdict, lambda anomaly: replace(anomaly, events=tuple(map(with_time, anomaly.events))))

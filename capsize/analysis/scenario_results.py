@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from dataclasses import MISSING, dataclass, fields
+from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any
 
 from capsize.history.json_object import JsonObject
+from capsize.history.records import SparseRecord
 from capsize.history.verdict import Verdict
 
 FIGURE = "scenarios"
@@ -33,7 +34,7 @@ class Unplayed(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class ScenarioResult:
+class ScenarioResult(SparseRecord):
     """One line of the checklist. `name` is None for the failure of a test that is no single scenario."""
 
     name: str | None
@@ -53,12 +54,6 @@ class ScenarioResult:
     anomaly: str | None = None
     """The name of its failure, as `--ignore` takes it. Failures with the same name are grouped."""
     known_bug: str | None = None
-
-    def to_json(self) -> dict[str, Any]:
-        """Return the fields that differ from their defaults."""
-        values = {each.name: getattr(self, each.name) for each in fields(self)}
-        kept = [each.name for each in fields(self) if each.default is MISSING or values[each.name] != each.default]
-        return {name: list(values[name]) if isinstance(values[name], tuple) else values[name] for name in kept}
 
     @classmethod
     def from_json(cls, stored: JsonObject) -> ScenarioResult:

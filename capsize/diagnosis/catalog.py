@@ -285,13 +285,9 @@ def most_severe_first(verdict: Verdict) -> Verdict:
 
     The first anomaly gives a finding its name.
     """
-    if not any(map(_is_of_linearizability, verdict.anomalies)):
+    if not any(each.name == "not-linearizable" or "proven_by" in each.details for each in verdict.anomalies):
         return verdict
     return replace(verdict, anomalies=tuple(sorted(verdict.anomalies, key=_severity, reverse=True)))
-
-
-def _is_of_linearizability(anomaly: Anomaly) -> bool:
-    return anomaly.name == "not-linearizable" or "proven_by" in anomaly.details
 
 
 def _severity(anomaly: Anomaly) -> int:

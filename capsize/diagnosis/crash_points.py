@@ -55,14 +55,11 @@ def describe_crash(
     if not crashes:
         return None
     first, *others = by_suspicion(crashes, nodes, right_ns)
-    sentence = f"{first.node} {_verb(first)} `{first.point}` at {seconds(first.fault.start_ns)}"
+    verb = "lost its power" if first.fault.facts.loses_unsynced else "was killed"
+    sentence = f"{first.node} {verb} `{first.point}` at {seconds(first.fault.start_ns)}"
     points = list(dict.fromkeys(each.point for each in others if each.node == first.node and each.point != first.point))
     if points:
         sentence += f"; also `{points[0]}`"
     if points[1:]:
         sentence += f" and at {count(len(points) - 1, 'more point')}"
     return CrashText(sentence, first.operations)
-
-
-def _verb(crash: Crash) -> str:
-    return "lost its power" if crash.fault.facts.loses_unsynced else "was killed"

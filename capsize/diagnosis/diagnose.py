@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import replace
-from functools import cached_property
+from dataclasses import dataclass, replace
+from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -80,37 +80,36 @@ def diagnose(
     return tuple(replace(each, text=visible(each.text, MAX_TEXT)) for each in lines if each.text)
 
 
+@dataclass(frozen=True)
 class _Parts:
     """The independent parts of a diagnosis. Each imports what it needs: most do not apply to a bare history."""
 
-    def __init__(
-        self,
-        verdict: Verdict,
-        root_cause: RootCause,
-        traces: Traces,
-        nodes: Sequence[NodeTimeline] | None,
-        logs: Sequence[NodeLog],
-    ) -> None:
-        self.verdict, self.root_cause, self.traces, self._nodes = verdict, root_cause, traces, nodes
-        self.logs = logs
+    verdict: Verdict
+    root_cause: RootCause
+    traces: Traces
+    known_nodes: Sequence[NodeTimeline] | None
+    logs: Sequence[NodeLog]
 
     @cached_property
     def nodes(self) -> Sequence[NodeTimeline]:
         from capsize.trace.node_timeline import node_timelines
 
-        return node_timelines(self.traces, []) if self._nodes is None else self._nodes
+        return node_timelines(self.traces, []) if self.known_nodes is None else self.known_nodes
 
     def in_order(self) -> list[Callable[[], Iterable[Diagnosis]]]:
+        verdict, history = self.verdict, self.traces.history
+        stopped_nodes = partial(describe_stopped_nodes, verdict, history, self.logs)
+        preemptions = partial(describe_preemptions, history)
         if not self.root_cause.problems:
-            return [self.stopped_nodes, self.preemptions, self.stuck, self.unavailability]
+            return [stopped_nodes, preemptions, self.stuck, self.unavailability]
         return [
-            lambda: describe_group(self.root_cause.order[0], self.verdict, self.traces.history),
-            lambda: describe_cause(self.verdict, self.traces.history),
-            self.stopped_nodes,
-            lambda: describe_members(self.verdict, self.traces.history),
+            lambda: describe_group(self.root_cause.order[0], verdict, history),
+            lambda: describe_cause(verdict, history),
+            stopped_nodes,
+            lambda: describe_members(verdict, history),
             self.broken_rule,
-            lambda: describe_recovery(self.root_cause.problems[0].lead, self.traces.history),
-            self.preemptions,
+            lambda: describe_recovery(self.root_cause.problems[0].lead, history),
+            preemptions,
             self.circumstances,
             self.applied_entries,
             self.stuck,
@@ -123,18 +122,12 @@ class _Parts:
         liveness = self.verdict.axes.get(Axis.LIVENESS)
         return liveness is not None and liveness.valid is False
 
-    def stopped_nodes(self) -> Iterator[Diagnosis]:
-        return describe_stopped_nodes(self.verdict, self.traces.history, self.logs)
-
     def broken_rule(self) -> Iterator[Diagnosis]:
         lead = self.root_cause.problems[0].lead
         if lead.name == "violation":
             from capsize.diagnosis.traces.simulated_core import describe_violation
 
             yield from describe_violation(lead)
-
-    def preemptions(self) -> Iterator[Diagnosis]:
-        return describe_preemptions(self.traces.history)
 
     def circumstances(self) -> Iterator[Diagnosis]:
         lead = self.root_cause.problems[0].lead

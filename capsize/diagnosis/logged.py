@@ -52,7 +52,7 @@ def unusual_lines(logs: Sequence[NodeLog], nodes: Collection[str], start_ns: int
     for log in logs:
         for line, level in _with_levels(_with_messages(log.around(start_ns, MAX_BYTES))):
             text = _TIMESTAMP.sub("", line.text.strip(), count=1)
-            shape = _shape(text)
+            shape = _VARYING.sub("", _THREAD.sub("", text, count=1))
             if log.node not in nodes or (line.time_ns or 0) < 0:  # before the load, each node was healthy
                 usual.add(shape)
             elif line.time_ns is None or start_ns <= line.time_ns <= end_ns:
@@ -83,10 +83,6 @@ def with_leaders_lines(
     own = unusual_lines([log for log in logs if log.node == leader], [leader], start_ns, end_ns)
     repeated = [each for each in own if each.level > Level.INFO and each.times > 1]
     return _with_early_error(sorted([*lines, *repeated[:MAX_OF_LEADER]], key=_weight, reverse=True))
-
-
-def _shape(text: str) -> str:
-    return _VARYING.sub("", _THREAD.sub("", text, count=1))
 
 
 def _level(line: LogLine) -> Level:

@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 from capsize.checker.liveness.stall import LEFT_BEHIND
 from capsize.checker.liveness.vitals import LINE as VITALS
 from capsize.history.cluster.roster import FINAL_MEMBERS
-from capsize.history.cluster.timeline import Line, Timeline
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, facts_of
 from capsize.text.joining import joined
@@ -106,12 +106,9 @@ def _answers(timeline: Timeline, until_ns: int) -> list[_Answer]:
     """Return the polled statuses, and those of the measurements during stalls, in the order of time."""
     answers = [_Answer(each.time_ns, each.node, JsonObject.of(each.line)) for each in timeline.statuses]
     for line in timeline.lines(VITALS):
-        answers += _of_vitals(line, JsonObject.of(line.value).child("statuses"))
+        statuses = JsonObject.of(line.value).child("statuses")
+        answers += [_Answer(line.time_ns, node, statuses.child(node)) for node in statuses]
     return sorted((each for each in answers if each.time_ns <= until_ns), key=lambda each: each.time_ns)
-
-
-def _of_vitals(line: Line, statuses: JsonObject) -> list[_Answer]:
-    return [_Answer(line.time_ns, node, statuses.child(node)) for node in statuses]
 
 
 def _position(status: JsonObject) -> int | None:

@@ -17,7 +17,7 @@ from capsize.cluster.loading.declarative import DescribedSystem
 from capsize.cluster.node import Node
 from capsize.cluster.system import NodeStatus, open_ports
 from capsize.config import SchedulePattern
-from capsize.doctor.check_result import CheckResult, bad, good, note, skipped
+from capsize.doctor.check_result import CheckResult, bad, good, note
 from capsize.doctor.coverage import why_missing
 from capsize.doctor.examined_cluster import TRIES, ExaminedCluster
 from capsize.errors import AdapterError, Declined
@@ -33,11 +33,9 @@ MISSED_WITHIN_S = 5.0
 def leader(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     """Pause the leader that status() names, then another node, and compare how long writes stall."""
     if not cluster.reports_leader:
-        yield skipped("leader", f"{why_missing(cluster.system, ['status'])}; faults that hit the leader are refused")
-        return
+        raise Declined(f"{why_missing(cluster.system, ['status'])}; faults that hit the leader are refused")
     if len(cluster.nodes) < 3:
-        yield skipped("leader", "needs three nodes")
-        return
+        raise Declined("needs three nodes")
     yield from wrong_fields(cluster.statuses())
     key = cluster.key()  # always the same key: in some systems, each key has its own leader
     cluster.write(key, cluster.number())
@@ -125,8 +123,7 @@ def slow_failover(failover_s: float) -> Iterator[CheckResult]:
 def links(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     """Check that a node commits nothing while all its links are cut, so that partitions really work."""
     if why := why_no_cuts(cluster):
-        yield skipped("links", why)
-        return
+        raise Declined(why)
     isolated = cluster.client_nodes[0]
     if cluster.reports_leader and (named := _named(cluster)[0]) in cluster.client_nodes:
         isolated = named

@@ -15,6 +15,7 @@ from capsize.cluster.node import Node
 from capsize.doctor.check_result import CheckResult, bad, good, note, skipped
 from capsize.doctor.coverage import require, why_missing
 from capsize.doctor.examined_cluster import TRIES, ExaminedCluster, tried
+from capsize.errors import Declined
 from capsize.nemesis.cluster_admin import ClusterAdmin
 
 DONE_S = 20.0
@@ -92,8 +93,7 @@ def transfer(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     """Check that the leader hands over to the given node."""
     require(cluster.system, "status", "transfer_leadership")
     if len(cluster.nodes) < 2:
-        yield skipped("transfer", "needs two nodes")
-        return
+        raise Declined("needs two nodes")
     asked = tried(lambda: _ask_to_hand_over(cluster))
     if asked is None:
         yield bad("transfer", f"status() named no leader within {DONE_S:g} s")
@@ -173,8 +173,7 @@ def dump_log(cluster: ExaminedCluster) -> Iterator[CheckResult]:
 def replica(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     """Check that idle nodes have equal digests, and that a write changes them."""
     if "replica" not in cluster.system.capabilities():
-        yield skipped("replica", f"{why_missing(cluster.system, ['replica'])}; replicas are compared only by reads")
-        return
+        raise Declined(f"{why_missing(cluster.system, ['replica'])}; replicas are compared only by reads")
 
     voters = cluster.voters()
 

@@ -11,7 +11,7 @@ from capsize.cluster.loading.declarative import DescribedSystem
 from capsize.cluster.node import Node
 from capsize.doctor.check_result import CheckResult, bad, good, note, skipped
 from capsize.doctor.examined_cluster import OBJECTS, TRIES, ExaminedCluster, tried
-from capsize.errors import AdapterError, DefiniteError, in_words
+from capsize.errors import AdapterError, Declined, DefiniteError, in_words
 from capsize.history.operation import Invocation, Value
 from capsize.run.clients.interception import InterceptedNode, Mode
 from capsize.run.clients.sent import Sent
@@ -223,8 +223,7 @@ def send_to_dead(cluster: ExaminedCluster, node: Node, request: Invocation) -> S
 def cache(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     """Check that reads come from the cluster, not from a cache in the client."""
     if cluster.workload:
-        yield skipped("cache", f"a {cluster.workload} has no value that can be read twice")
-        return
+        raise Declined(f"a {cluster.workload} has no value that can be read twice")
     key, old, new = cluster.key(), cluster.number(), cluster.number()
     node = cluster.write(key, old)
     query = cluster.reading(key)

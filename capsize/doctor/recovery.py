@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from capsize.doctor.check_result import CheckResult, bad, good, note, skipped
+from capsize.doctor.check_result import CheckResult, bad, good, note
 from capsize.doctor.coverage import require
 from capsize.doctor.examined_cluster import ExaminedCluster
+from capsize.errors import Declined
 from capsize.history.clock import MonotonicClock
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.cluster_admin import ClusterAdmin
@@ -35,8 +36,7 @@ def _recover(cluster: ExaminedCluster, fault: Fault, advice: str) -> Iterator[Ch
     check = fault.word
     require(cluster.system, *fault.hooks)
     if len(cluster.nodes) < fault.least_nodes:
-        yield skipped(check, f"it needs {fault.least_nodes} nodes")
-        return
+        raise Declined(f"it needs {fault.least_nodes} nodes")
     key, value = cluster.key(), cluster.number()
     cluster.store(key, value)
     lines = _inject(cluster, fault)

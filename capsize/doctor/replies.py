@@ -16,11 +16,11 @@ from itertools import islice
 from capsize.checker.spec.text import json_text
 from capsize.cluster.loading.declarative import DescribedSystem
 from capsize.cluster.node import Node
-from capsize.doctor.check_result import CheckResult, bad, good, note, skipped
+from capsize.doctor.check_result import CheckResult, bad, good, note
 from capsize.doctor.examined_cluster import ExaminedCluster, paused
 from capsize.doctor.leadership import ELECTION_S
 from capsize.doctor.workload_cluster import WorkloadCluster
-from capsize.errors import AdapterError
+from capsize.errors import AdapterError, Declined
 from capsize.history.operation import Invocation, thaw
 from capsize.history.unknown_replies import MAX_CODES, UnknownReply, may_be_answer, patterns_of
 from capsize.run.clients.interception import InterceptedNode
@@ -78,12 +78,10 @@ def replies(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     """Find out how the server refuses: as the leader, as a follower, and without a quorum."""
     system = cluster.system
     if not isinstance(system, DescribedSystem) or "command" not in system.description["client"] or cluster.workload:
-        yield skipped(CHECK, "needs a client program for keys or for a workload")
-        return
+        raise Declined("needs a client program for keys or for a workload")
     experiment = Experiment(cluster)
     if not experiment.find_leader():
-        yield skipped(CHECK, "no node served twice in a row")
-        return
+        raise Declined("no node served twice in a row")
     if len(cluster.nodes) > 1 and not system.client_routes and not cluster.groups.are_named:
         yield from experiment.ask_followers()
         yield from experiment.lose_quorum()

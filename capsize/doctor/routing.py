@@ -10,6 +10,7 @@ from capsize.doctor.check_result import CheckResult, bad, good, note, skipped
 from capsize.doctor.examined_cluster import ExaminedCluster, tried
 from capsize.doctor.leadership import ELECTION_S, MISSED_WITHIN_S, address_advice, why_no_cuts
 from capsize.doctor.outcomes import info_advice, send_to_dead
+from capsize.errors import Declined
 
 
 def lost_answers(cluster: ExaminedCluster) -> Iterator[CheckResult]:
@@ -58,8 +59,7 @@ def refused(cluster: ExaminedCluster) -> Iterator[CheckResult]:
 def links(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     """Check that the cluster commits nothing while all links between its nodes are cut."""
     if why := why_no_cuts(cluster):
-        yield skipped("links", why)
-        return
+        raise Declined(why)
     key = cluster.key()
     with cluster.worker(cluster.write(key, cluster.number())) as worker:
         worker.send(cluster.writing(key, cluster.number()))  # now it knows the route

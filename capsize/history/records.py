@@ -31,6 +31,17 @@ class Record:
         return cls(**read_fields(cls, stored))
 
 
+class SparseRecord:
+    """A base for dataclasses whose files leave out what is not set."""
+
+    __slots__ = ()
+
+    def to_json(self: Any) -> dict[str, Any]:
+        """Return the fields that differ from their defaults."""
+        values = ((each, getattr(self, each.name)) for each in fields(self))
+        return {each.name: _write(value) for each, value in values if value != each.default}
+
+
 def write_fields(record: Any, *, without: Sequence[str] = ()) -> dict[str, Any]:
     """Return the fields of a dataclass by their keys."""
     return {key: _write(getattr(record, name)) for name, key, _ in _keys(record.__class__) if name not in without}

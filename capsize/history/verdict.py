@@ -11,13 +11,14 @@ A Verdict has no truth value, so that `if verdict:` cannot mistake unknown for v
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
-from dataclasses import asdict, dataclass, field
+from collections.abc import Callable, Collection, Iterable, Mapping
+from dataclasses import asdict, dataclass, field, replace
 from enum import StrEnum
 from typing import Any, Literal
 
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import OUTCOMES, Operation, Outcome, freeze, is_object, thaw
+from capsize.history.records import SparseRecord
 
 Validity = bool | Literal["unknown"]
 
@@ -53,7 +54,7 @@ class BugReference:
 
 
 @dataclass(frozen=True, slots=True)
-class Facts:
+class Facts(SparseRecord):
     """What a checker knows about an anomaly, as data. Later stages read this and never the checker's sentences.
 
     A field is None or empty if it does not apply, or if the checker does not know it.
@@ -73,11 +74,6 @@ class Facts:
     """The first reason, fit for a headline: without the invariant's number, request ids and hashes."""
     hashes: tuple[str, ...] = ()
     """The hashes of entries or states that `summary` calls A, B, C …"""
-
-    def to_json(self) -> dict[str, Any]:
-        """Return the fields that are set."""
-        values = {name: value for name, value in asdict(self).items() if value not in (None, ())}
-        return {name: list(value) if name in ("nodes", "hashes") else value for name, value in values.items()}
 
 
 @dataclass(frozen=True, slots=True)
@@ -233,6 +229,11 @@ class Verdict:
             cause=stored.text("cause") or None,
             diagnosis=diagnosis if "diagnosis" in stored else None,
         )
+
+
+def with_each_anomaly(verdict: Verdict, change: Callable[[Anomaly], Anomaly]) -> Verdict:
+    """Return the verdict with `change` applied to its anomalies."""
+    return replace(verdict, anomalies=tuple(map(change, verdict.anomalies)))
 
 
 def facts_of(anomaly: Anomaly) -> Facts:

@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections import Counter
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import Annotated
 
 from capsize.analysis.ignoring import finding_name
 from capsize.checker.liveness.stall import LEFT_BEHIND, STALLS
@@ -21,6 +22,7 @@ from capsize.finding.issue import issue_of, open_report_with
 from capsize.finding.rate import Tally
 from capsize.finding.sources import read_finding
 from capsize.history import store
+from capsize.history.records import read_fields, write_fields
 from capsize.report.stored_run import StoredRun
 from capsize.suite.trial import TRIAL, TrialResult
 from capsize.text.formatting import count, visible
@@ -30,6 +32,9 @@ TIMING_ANOMALIES = STALLS - {LEFT_BEHIND}
 """Anomalies that a busy machine can also cause. All others are contradictions in the recorded history."""
 UNCONFIRMED_FIX = "gone from its own run, but fresh seeds have not confirmed a fix"
 
+OWN_FORMS = ("folder", "finding", "confirmed")
+"""The fields that are not simply a key of finding.json."""
+
 
 @dataclass(slots=True, eq=False)
 class HuntFinding:
@@ -38,12 +43,12 @@ class HuntFinding:
     folder: Path
     finding: Finding
     first: TrialResult
-    best: TrialResult
+    best: Annotated[TrialResult, "smallest"]
     runs: int = 0
     """Runs of the hunt that showed it, without repetitions."""
-    other_anomalies: Counter[str] = field(default_factory=Counter[str])
+    other_anomalies: Annotated[Counter[str], "beside"] = field(default_factory=Counter[str])
     """Other anomalies of those runs, with the number of runs."""
-    other_evidence: dict[str, str] = field(default_factory=dict[str, str])
+    other_evidence: Annotated[dict[str, str], "beside_runs"] = field(default_factory=dict[str, str])
     """The first stored run of each of these. It is kept, because it may show another bug."""
     confirmed: Tally = field(default_factory=Tally)
     """How often it reproduced while it was shrunk."""
@@ -112,38 +117,16 @@ class HuntFinding:
 
     def save(self) -> None:
         """Write only finding.json: the keys of every finding, and those of the hunt."""
-        own = {
-            "name": self.name,
-            "sentence": self.sentence,
-            "status": self.status,
-            "runs": self.runs,
-            "beside": dict(self.other_anomalies),
-            "beside_runs": self.other_evidence,
-            "open": self.open,
-            "gone": self.gone or "",
-            "confirmed": [self.confirmed.came_back, self.confirmed.tries],
-            "first": self.first.to_json(),
-            "smallest": self.best.to_json(),
-        }
+        own = {"name": self.name, "status": self.status, **write_fields(self, without=OWN_FORMS)}
+        own |= {"gone": self.gone or "", "confirmed": [self.confirmed.came_back, self.confirmed.tries]}
         store.write_json(self.folder / FILE, self.finding.to_json(self.folder) | own)
 
     @classmethod
     def read(cls, folder: Path) -> HuntFinding:
         """Return what `save` wrote."""
         data = with_secrets(store.read_json(folder / FILE))
-        return cls(
-            folder,
-            read_finding(folder),
-            TrialResult.from_json(data["first"]),
-            TrialResult.from_json(data["smallest"]),
-            data["runs"],
-            Counter(data["beside"]),
-            data["beside_runs"],
-            Tally(*data["confirmed"]),
-            data["open"],
-            data["gone"] or None,
-            data["sentence"],
-        )
+        plain = read_fields(cls, data, without=OWN_FORMS)
+        return cls(folder, read_finding(folder), confirmed=Tally(*data["confirmed"]), **plain)
 
 
 def _describe(name: str, run: Path) -> str:

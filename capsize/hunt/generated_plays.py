@@ -51,9 +51,7 @@ Plays = list[tuple[Age, Ending]]
 REACHED = (Ending.REACHED, Ending.FAILED)
 SNAPSHOTS_FOR_REPEAT = {Ending.MISSED: None, Ending.HIDDEN: False, Ending.WANTS_SNAPSHOTS: True}
 
-
-def _no_subsets() -> dict[int, frozenset[Values]]:
-    return {PAIRS: frozenset(), TRIPLES: frozenset()}
+NO_SUBSETS: dict[int, frozenset[Values]] = {PAIRS: frozenset(), TRIPLES: frozenset()}
 
 
 def _ending_of(result: ScenarioResult) -> Ending:
@@ -73,7 +71,7 @@ class GeneratedPlays:
     coverage: PartCoverage = field(default_factory=PartCoverage, compare=False)
     possible: frozenset[Combination] = field(default=frozenset(), compare=False, repr=False)
     """The scenarios that the hunt may choose; empty if the user has named the faults."""
-    _subsets: dict[int, frozenset[Values]] = field(default_factory=_no_subsets, compare=False, repr=False)
+    _subsets: dict[int, frozenset[Values]] = field(default_factory=NO_SUBSETS.copy, compare=False, repr=False)
     """Their pairs and triples."""
     _plays: dict[Combination, Plays] = field(default_factory=dict[Combination, Plays])
 

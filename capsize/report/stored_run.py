@@ -69,6 +69,10 @@ class StoredRun:
         return "unreadable" if self.problems else self.word or "not judged"
 
     @property
+    def is_simulated(self) -> bool:
+        return self.facts.child("backend").text("name") == "simulator"
+
+    @property
     def is_part(self) -> bool:
         """Whether it is one test of a run whose verdict stands elsewhere."""
         return bool(self.facts.text("test")) or is_further_cluster(self.facts)

@@ -121,15 +121,14 @@ def summarize(
             history = read_history(folder / HISTORY, problems=[]) if folder and has_history else summary.history
         traces = traces or open_traces(folder, run.facts, history)
         summary = _with_sentences(replace(summary, history=history), run, traces)
-        is_simulated = run.facts.child("backend").text("name") == "simulator"
-        summary = replace(summary, caveat=describe_caveat(history, summary.example, is_simulated=is_simulated))
+        summary = replace(summary, caveat=describe_caveat(history, summary.example, is_simulated=run.is_simulated))
         if suspect := early_failure_caveat(run.verdict, run.facts, history):
             summary = replace(summary, caveat="; ".join(filter(None, [suspect, summary.caveat])))
         summary = _with_group(summary, run)
         history = summary.history
         if traces.history.group != history.group:
             traces = open_traces(folder, run.facts, history)
-        if is_simulated or is_imported(history):
+        if run.is_simulated or is_imported(history):
             summary = _with_crash(_with_rows(summary, traces))
         else:
             summary = _with_node(summary, run, traces)

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import random
 from abc import ABC, abstractmethod
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from capsize.checker.checker import Checker, as_checker, takes_rollbacks
@@ -260,6 +260,13 @@ class Workload(ABC):
         for count, (rng, key, _) in enumerate(self.draws(thread)):
             group = key // LIVE_KEYS
             yield rng.randrange(group // BEHIND * LIVE_KEYS, (group + 1) * LIVE_KEYS) if count % 2 else key
+
+
+def with_wrapped_clients(system: System, wrap: Callable[[Client], Client]) -> System:
+    """Return `system` with `wrap` around each of its clients."""
+    make = system.client
+    system.client = lambda node, process: wrap(make(node, process))  # type: ignore[method-assign]
+    return system
 
 
 def _without(requests: Iterator[Invocation], kinds: frozenset[str]) -> Iterator[Invocation]:

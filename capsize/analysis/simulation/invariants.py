@@ -12,7 +12,7 @@ from capsize.checker.invariants.application import AppliedAgreement
 from capsize.checker.invariants.elections import ElectedByMajority, ElectionSafety, VoteOnce
 from capsize.diagnosis.disagreement import why_entries_differ
 from capsize.diagnosis.elections import why_both_led
-from capsize.history.verdict import Anomaly, Verdict
+from capsize.history.verdict import Anomaly, Verdict, with_each_anomaly
 from capsize.trace.causality import SOME_APPLIED, EventKind
 from capsize.trace.events import TraceEvent, one_by_one
 
@@ -57,7 +57,7 @@ def _check_reported_events(evidence: SimulatedEvidence) -> Verdict:
             if members and event.ev == "become_leader":
                 _feed_election(checker, replace(event, state=event.state._replace(cfg=members)))
     verdict = checker.verdict()
-    return _add_causes(replace(verdict, anomalies=tuple(map(_with_time, verdict.anomalies))), facts)
+    return _add_causes(with_each_anomaly(verdict, _with_time), facts)
 
 
 def _with_time(anomaly: Anomaly) -> Anomaly:

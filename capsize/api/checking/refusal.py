@@ -108,7 +108,7 @@ def refusal_of(path: Path, error: CapsizeError, chosen: Chosen | None, *, by_nam
     chosen = chosen or NOTHING_CHOSEN
     line = error.where.rpartition(":")[2] if isinstance(error, HistoryError) else ""
     try:
-        format = _format_of(path, chosen)
+        format = format_of(path, chosen)
         if format not in OF_USERS or chosen.function is not None:
             return None
         events = format in ("json", "edn")
@@ -122,7 +122,8 @@ def refusal_of(path: Path, error: CapsizeError, chosen: Chosen | None, *, by_nam
     return Refusal(path, seen, tuple(_options(seen, chosen, by_name=by_name)))
 
 
-def _format_of(path: Path, chosen: Chosen) -> str:
+def format_of(path: Path, chosen: Chosen) -> str:
+    """Return the format of a file; "" if none fits."""
     try:
         return recognise(path, chosen)
     except HistoryError:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import shlex
 from pathlib import Path
 
+from capsize.cli.scaffold.project import write_file
 from capsize.errors import UsageError
 from capsize.simulator.drivers.wasm.compiled import BUILD
 
@@ -25,13 +26,7 @@ def init_core(folder: Path, language: str, *, goroutines: bool = False) -> int:
         raise UsageError(f"--lang: there is no core in {language}, only in {', '.join(CORES)}")
     source = TEMPLATES / ("goroutines" if goroutines else language)
     for template in sorted(path for path in source.rglob("*") if path.is_file() and "__pycache__" not in path.parts):
-        target = folder / template.relative_to(source)
-        if target.exists():
-            print(f"kept   {target}, which already exists")
-            continue
-        target.parent.mkdir(parents=True, exist_ok=True)
-        target.write_bytes(template.read_bytes())
-        print(f"wrote  {target}")
+        write_file(folder / template.relative_to(source), template.read_bytes())
     file, build, run = ("main.go", BUILD, "driver.wasm") if goroutines else CORES[language]
     steps = [f"cd {folder}", build, f"capsize simulate --core {shlex.quote(run)} --runs 20"]
     print(f"\nnow    {' && '.join(step for step in steps if step)}")

@@ -123,6 +123,16 @@ def read_text(file: Path) -> str:
     return decode(data, "replace").replace("\r\n", "\n")
 
 
+def write_file(target: Path, content: str | bytes, *, may_replace: bool = False) -> None:
+    """Write a file unless it exists, and say which of the two happened."""
+    if target.exists() and (not may_replace or read_text(target) == content):
+        print(f"kept   {target}, which already exists")
+        return
+    target.parent.mkdir(parents=True, exist_ok=True)
+    target.write_bytes(content.encode() if isinstance(content, str) else content)
+    print(f"wrote  {target}")
+
+
 def reachable(first: Iterable[T], neighbours: Callable[[T], Iterable[T]]) -> list[T]:
     """Return `first`, and everything that their imports lead to.
 

@@ -9,9 +9,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from capsize.api.checking.inputs import with_pipes_copied
-from capsize.api.checking.refusal import FIELDS_SHOWN, OPERATIONS
-from capsize.errors import HistoryError, UsageError
-from capsize.history.formats import recognise
+from capsize.api.checking.refusal import FIELDS_SHOWN, OPERATIONS, format_of
+from capsize.cli.scaffold.project import write_file
+from capsize.errors import UsageError
 from capsize.history.formats.mapping.omissions import shown
 from capsize.history.formats.mapping.options import NOTHING_CHOSEN, Chosen
 from capsize.history.formats.mapping.records import kind_of
@@ -50,27 +50,15 @@ def init_reader(log: Path, folder: Path) -> int:
             raise UsageError(f"--reader: {log} is no file; expected a log")
         chosen = Chosen(function=repr)  # the records as a function gets them
         kind = kind_of(path, chosen)
-        seen = survey(path, kind, chosen, events=kind == "edn" and _has_events(path))
+        seen = survey(path, kind, chosen, events=kind == "edn" and format_of(path, NOTHING_CHOSEN) == "edn")
     if not seen.records:
         raise UsageError(f"--reader: {log} has no records")
     target = folder / f"read_{re.sub(r'[^a-z0-9]+', '_', log.stem.lower()).strip('_') or 'log'}.py"
     command = shlex.join(["capsize", "check", str(log), "--read", f"{target}:convert"])
-    if target.exists():
-        print(f"kept   {target}, which already exists")
-    else:
-        with store_errors(target, "write the function"):
-            folder.mkdir(parents=True, exist_ok=True)
-            target.write_text("\n".join([*_source(seen, command), ""]), encoding="utf-8", errors="backslashreplace")
-        print(f"wrote  {target}")
+    with store_errors(target, "write the function"):
+        write_file(target, "\n".join([*_source(seen, command), ""]).encode(errors="backslashreplace"))
     print(f"\nnow    replace each {BLANK} in it, or delete its line if your log has no such part\nthen   {command}")
     return 0
-
-
-def _has_events(path: Path) -> bool:
-    try:
-        return recognise(path) == "edn"
-    except HistoryError:
-        return False
 
 
 def _source(seen: Survey, command: str) -> Iterator[str]:

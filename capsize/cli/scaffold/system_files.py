@@ -20,7 +20,7 @@ from capsize.cli.scaffold.dockerfiles import Dockerfile
 from capsize.cli.scaffold.grpc.files import passed_over_notes
 from capsize.cli.scaffold.operations import SPEC_FILE, SPEC_LINE
 from capsize.cli.scaffold.programs.program import Program
-from capsize.cli.scaffold.project import Project, read_text
+from capsize.cli.scaffold.project import Project, read_text, write_file
 from capsize.cli.scaffold.requirement import requirement, what_to_fill_in
 from capsize.cli.scaffold.servers import Server, choose, describe, find_servers, named_server
 from capsize.errors import UsageError
@@ -79,21 +79,21 @@ def init_system(folder: Path, client: ClientFiles, name: str | None, *, spec: bo
         source = source.replace("capsize", f"capsize[{client.protocol}]", 1)
     words = words_for(server, project, folder, client, process) | {"SOURCE": source}
     template = "known.toml" if known else "containers.toml" if isinstance(server, MadeContainers) else "system.toml"
-    _write(system, filled(template, words, spec=spec), may_replace=is_free or is_generated(server))
+    write_file(system, filled(template, words, spec=spec), may_replace=is_free or is_generated(server))
     if not known:
         earlier_client = read_text(folder / client.command[-1])
         for file, text in client.texts.items():
-            _write(folder / file, text)
+            write_file(folder / file, text)
         for file, data in client.generated.items():
             is_ours = file in earlier_client or (folder / "test_capsize.py").exists()  # an earlier `init` made it
-            _write(folder / file, data, may_replace=is_ours)
+            write_file(folder / file, data, may_replace=is_ours)
     others = {
         folder / "test_capsize.py": "test_capsize.py",
         folder / ".gitignore": "gitignore.txt",
         WORKFLOW: "workflow.yml",
     }
     for target, template in others.items():
-        _write(target, filled(template, words, spec=spec))
+        write_file(target, filled(template, words, spec=spec))
     for edit in what_to_fill_in(source):
         print(f"note   in {WORKFLOW}, {edit}")
 
@@ -120,15 +120,6 @@ def _notes(project: Project, server: Server | None) -> Iterator[str]:
         if server.start[0] in ("java", "node"):
             yield f"the nodes need `{server.start[0]}`: add --backend local, or name an `image` that has it"
         yield from filter(None, [server.note])
-
-
-def _write(target: Path, content: str | bytes, *, may_replace: bool = False) -> None:
-    if target.exists() and (not may_replace or read_text(target) == content):
-        print(f"kept   {target}, which already exists")
-        return
-    target.parent.mkdir(parents=True, exist_ok=True)
-    target.write_bytes(content.encode() if isinstance(content, str) else content)
-    print(f"wrote  {target}")
 
 
 def _to_fill_in(

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from fractions import Fraction
-from typing import Any
 
 from capsize.checker.bank import Amount, amount_text, is_own
 from capsize.diagnosis.bank.operations import (
@@ -64,21 +63,17 @@ def explain_wrong_total(anomaly: Anomaly, history: History) -> Iterator[Diagnosi
     if later:
         sentences.append(_afterwards(still_wrong))
     sentences.append(_why(wrong, total, right, history))
+    whole = [transfer.row for transfer in half.whole or ()] if half else []
     details = {
         "read": row,
         "before": before.row if before else None,
         "after": later[0].row if later else None,
         "lasts": lasts,
-        "half": _half_as_json(half) if half else None,
+        "half": {"transfer": half.transfer.row, "account": half.account, "whole": whole} if half else None,
         "legs": [{"transfer": leg.transfer.row, "account": leg.account, "undone": leg.undone} for leg in legs],
         "concurrent": [transfer.row for transfer in concurrent],
     }
     yield line(PARTIAL_TRANSFERS, " ".join(sentences), details)
-
-
-def _half_as_json(half: Half) -> dict[str, Any]:
-    whole = [transfer.row for transfer in half.whole or ()]
-    return {"transfer": half.transfer.row, "account": half.account, "whole": whole}
 
 
 def _afterwards(still_wrong: Sequence[bool]) -> str:

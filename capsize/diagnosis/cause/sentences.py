@@ -191,11 +191,8 @@ def request(row: int, history: History, *, with_node: bool = False) -> str:
     if op.f in READS:
         words += f" → {short(op.result)}"
     sent = f", sent to {op.node}" if with_node and op.node else ""
-    return f"`{words}`{_on_key(op)} (#{row}{sent})"
-
-
-def _on_key(op: Operation) -> str:
-    return "" if op.key is None else f" on {_key(op)}"
+    on_key = "" if op.key is None else f" on {_key(op)}"
+    return f"`{words}`{on_key} (#{row}{sent})"
 
 
 def _key(op: Operation) -> str:
@@ -204,10 +201,6 @@ def _key(op: Operation) -> str:
 
 
 # --- the state went back ---
-
-
-def _state_went_back(fit: Fit, history: History) -> str:
-    return f"the whole state went back{_returns(fit.returns, history)}"
 
 
 def _keys_went_back(fit: Fit, history: History) -> str:
@@ -256,10 +249,6 @@ def _other_nodes(fit: Fit, history: History) -> list[str]:
     return sorted(set(history.nodes) - set(fit.nodes)) or ["the others"]
 
 
-def _wrong_node(fit: Fit, history: History) -> str:
-    return f"only {fit.nodes[0]} answers wrongly{_since(fit, history)}"
-
-
 def _since(fit: Fit, history: History) -> str:
     row = fit.operations[0]
     return f" from {seconds(history[row].call_ns) if history.timed else f'#{row}'} on"
@@ -301,11 +290,11 @@ CONDITIONS: Mapping[str, Callable[[Fit, History], str]] = {
     "old-reads": _from_old_state("read", "reads"),
     "old-comparisons": _from_old_state("compare-and-set", "compare-and-sets"),
     "old-answers": _from_old_state("request", "requests"),
-    "state-went-back": _state_went_back,
+    "state-went-back": lambda fit, history: f"the whole state went back{_returns(fit.returns, history)}",
     "keys-went-back": _keys_went_back,
     "values-vanished": _values_vanished,
     "own-state": _own_state,
     "own-states": _own_states,
     "two-groups": _two_groups,
-    "wrong-node": _wrong_node,
+    "wrong-node": lambda fit, history: f"only {fit.nodes[0]} answers wrongly{_since(fit, history)}",
 }

@@ -78,19 +78,11 @@ def _silent_at_the_end(timeline: Timeline) -> list[str]:
     return [node for node, time_ns in last_ns.items() if time_ns < healed_ns and not timeline.crashes_ns(node)]
 
 
-def _sent_to(history: History, node: str) -> History:
-    return history.take(history.columns.node == (history.nodes.index(node) if node in history.nodes else -2))
-
-
-def _last_success_ns(history: History, node: str, before_ns: int) -> int:
-    columns = _sent_to(history, node).columns
-    return int(columns.return_ns[(columns.outcome == OK) & (columns.call_ns <= before_ns)].max(initial=0))
-
-
 def _outage(history: History, timeline: Timeline, node: str, at_ns: int) -> Outage | None:
     """Return the time around `at_ns` in which no request to the node succeeded; None if it got none."""
-    sent = _sent_to(history, node)
-    columns, served_ns = sent.columns, _last_success_ns(history, node, at_ns)
+    sent = history.take(history.columns.node == (history.nodes.index(node) if node in history.nodes else -2))
+    columns = sent.columns
+    served_ns = int(columns.return_ns[(columns.outcome == OK) & (columns.call_ns <= at_ns)].max(initial=0))
     until_ns = int(columns.call_ns[(columns.outcome == OK) & (columns.call_ns > at_ns)].min(initial=history.last_ns))
     failed = np.flatnonzero((columns.call_ns > served_ns) & (columns.call_ns < until_ns)).tolist()
     errors = [str(sent.evidence(index).get("error") or "") for index in failed]

@@ -21,7 +21,7 @@ from capsize.diagnosis.root_cause.consequences import DISKS, ENDS, READS, STOPPE
 from capsize.diagnosis.root_cause.parts import plain_reasons, with_short_keys
 from capsize.diagnosis.root_cause.violations import Violation, describe
 from capsize.history.json_object import JsonObject
-from capsize.history.verdict import Anomaly, Axis, Verdict, facts_of
+from capsize.history.verdict import Anomaly, Axis, Verdict, facts_of, with_each_anomaly
 from capsize.text.joining import joined
 
 MAX_NAMED = 3
@@ -68,7 +68,7 @@ class RootCause:
 
 def find_root_cause(verdict: Verdict) -> RootCause:
     """Return the root cause of a verdict; its sentence is "" if nothing is wrong."""
-    verdict = replace(verdict, anomalies=tuple(map(_readable, verdict.anomalies)))
+    verdict = with_each_anomaly(verdict, _readable)
     anomalies = verdict.anomalies
     left = set(range(len(anomalies)))
     problems: list[Problem] = []

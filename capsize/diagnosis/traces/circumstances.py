@@ -137,13 +137,11 @@ def _sync_of_vote(promise: TraceEvent, traces: Traces) -> Iterator[Diagnosis]:
     elif len(syncs) < MAX_LINES and not stored:
         yield line("vote-not-synced", f"{node} synced no term or vote after that, as long as this process ran.")
     elif len(syncs) < MAX_LINES and (stored[0].extra.whole("term") or 0) <= promise.state.term:
-        held = f"term {name_text(stored[0].extra.get('term'), 20)} and {_vote(stored[0])}"
+        synced = stored[0].extra
+        its_vote = f"a vote for {name_text(synced['vote'], 40)}" if synced.get("vote") else "no vote"
+        held = f"term {name_text(synced.get('term'), 20)} and {its_vote}"
         never = f"{node} never stored {promised} while this process ran"
         yield line("vote-not-synced", f"{never}; its sync at {seconds(stored[0].at_ns)} stored {held}.")
-
-
-def _vote(sync: TraceEvent) -> str:
-    return f"a vote for {name_text(sync.extra['vote'], 40)}" if sync.extra.get("vote") else "no vote"
 
 
 def command_of(entry: Entry, before_ns: int, traces: Traces) -> str:

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from capsize.history.json_object import JsonObject
 from capsize.text.formatting import name_text, value_text, visible
 from capsize.text.joining import joined
-from capsize.trace.events import STARTS, TraceEvent
+from capsize.trace.events import STARTS, Position, TraceEvent
 from capsize.trace.marks import ELECTIONS, mark_of
 
 RELEVANT_FIELDS = {
@@ -166,3 +166,7 @@ def entry_text(position: Sequence[object] | None) -> str:
         return ""
     index, term = (value_text(number, 20) for number in position)
     return f"entry {index}" + (f" of term {term}" if position[1] else "")
+
+
+def index_of(position: Position | None) -> int:
+    return position[0] if position else 0

@@ -8,10 +8,10 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 
-from capsize.diagnosis.traces.event_text import entry_text
+from capsize.diagnosis.traces.event_text import entry_text, index_of
 from capsize.text.formatting import count, visible
 from capsize.text.joining import joined
-from capsize.trace.events import Position, TraceEvent
+from capsize.trace.events import TraceEvent
 from capsize.trace.marks import sent_entries
 from capsize.trace.node_timeline import NodeTimeline
 from capsize.trace.reader import MAX_LINES
@@ -106,12 +106,12 @@ def _not_committed(leader: str, term: int, its: Sequence[TraceEvent], traces: Tr
     commit, voters = _constant(its, "commit"), its[-1].state.cfg
     if commit is None or not voters or any(event.state.cfg != voters for event in its):
         return
-    held = {leader: _index(its[-1].state.dur)}
+    held = {leader: index_of(its[-1].state.dur)}
     replica = Replica(leader, acknowledged=held)
     for event in _messages([event for event in its if event.at_ns < its[-1].at_ns], "recv", "AER"):
         replica.update(event)
     index = majority_value([held.get(voter, 0) for voter in voters])
-    own = [_index(event.state.last) for event in its if event.state.last and event.state.last[1] == term]
+    own = [index_of(event.state.last) for event in its if event.state.last and event.state.last[1] == term]
     if index > commit:
         holders = joined([voter for voter in voters if held.get(voter, 0) >= index])
         of_term = f" of its own term {term}" if own and own[0] <= index else ""
@@ -123,7 +123,7 @@ def _not_committed(leader: str, term: int, its: Sequence[TraceEvent], traces: Tr
         requests = [event for event in its if event.ev == "client_submit" and event.extra.get("f") != "read"]
         if len(requests) >= OFTEN:
             yield f"leader {leader} received {count(len(requests), 'request')} and appended no entry."
-    elif _index(its[0].state.last) > (durable := _index(its[-1].state.dur)) and its[-1].state.dur:
+    elif index_of(its[0].state.last) > (durable := index_of(its[-1].state.dur)) and its[-1].state.dur:
         yield f"leader {leader} had its log on its disk only up to entry {durable}; it ends at {_log(its)}."
 
 
@@ -145,14 +145,10 @@ def _not_replicated(leader: str, events: Events) -> Iterator[str]:
                 f"{node} refused {len(refused):,} AppendEntries of leader {leader}, which tried "
                 f"{count(often, 'time')} to append after {after}; {logs}."
             )
-        elif sent and _index(theirs[-1].state.last) < _index(its[0].state.last):
+        elif sent and index_of(theirs[-1].state.last) < index_of(its[0].state.last):
             snapshots = sum(event.message["type"] == "IS" for event in sent)
             full = sum(bool(sent_entries(event.message)) for event in sent)
             yield (
                 f"leader {leader} sent {node} {count(len(sent), 'message')} ({full:,} with entries, {snapshots:,} with "
                 f"a snapshot) and got {count(len(answers), 'answer')}; {logs}."
             )
-
-
-def _index(position: Position | None) -> int:
-    return position[0] if position else 0

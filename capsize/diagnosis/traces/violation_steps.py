@@ -8,12 +8,12 @@ from dataclasses import replace
 from capsize.diagnosis.root_cause.parts import hash_names
 from capsize.diagnosis.traces.apply import OF_DATA
 from capsize.diagnosis.traces.circumstances import command_of, is_replayed
-from capsize.diagnosis.traces.event_text import entries_text, state_text, went_back
+from capsize.diagnosis.traces.event_text import entries_text, index_of, state_text, went_back
 from capsize.diagnosis.traces.step import FailureStep, step_of
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly
 from capsize.text.formatting import duration, visible
-from capsize.trace.events import ROLES, STARTS, Position, TraceEvent
+from capsize.trace.events import ROLES, STARTS, TraceEvent
 from capsize.trace.nearby_events import NEAR_NS, SAME_INSTANT, SECOND_NS, Trail
 
 MAX_VOTES = 4
@@ -53,12 +53,8 @@ def violation_steps(anomaly: Anomaly, events: Sequence[TraceEvent], trail: Trail
         yield step
     yield from _copies(JsonObject(anomaly.details), violation, trail)
     last = trail.before(violation, bool) if violation.ev in STARTS else None
-    if last is not None and _index(last.state.base) > _index(violation.state.base):
+    if last is not None and index_of(last.state.base) > index_of(violation.state.base):
         yield replace(step_of(last, "context"), facts=f"its last event before the restart; {state_text(last, 'base')}")
-
-
-def _index(position: Position | None) -> int:
-    return position[0] if position else 0
 
 
 def _with_delivery(step: FailureStep, arrival: TraceEvent, sent: TraceEvent, trail: Trail) -> FailureStep:
@@ -78,7 +74,7 @@ def _with_command(step: FailureStep, applied: TraceEvent, first_ns: int, trail: 
         how.append(f"as {role}")
     if start is not None and is_replayed(applied, start, trail.traces):
         how.append("replayed after a restart from its log")
-        if _index(start.state.last) == entry.index:
+        if index_of(start.state.last) == entry.index:
             how.append("whose last entry it was")
     command = command_of(entry, first_ns, trail.traces)
     text = f"{entries_text(applied)}: {command}" if command else step.text

@@ -54,7 +54,7 @@ def conclude(search: Search, anomaly: str, fixed: RealReproducer, directory: Pat
         median_low(outcome.answers for outcome in failures),
         {name: tally for name, tally in without.items() if tally.tries},
         common_causes([each.outcome for each in (search.first, *search.log.tries)]),
-        _common_operations(failures),
+        _common([outcome.witness or outcome.served for outcome in failures]),  # without a proof, all served kinds count
         _clean_run_s(search, best.time_limit_s if counted is best else _play_s(counted, failures)),
         search.first.outcome.run or None,
         must_survive=mode(outcome.failed_step for outcome in failures),
@@ -123,11 +123,6 @@ def _usual_faults(failures: Sequence[Outcome]) -> dict[str, int]:
     landed = [Counter(strike.name for strike in outcome.strikes) for outcome in failures]
     usual = {name: median_low(each[name] for each in landed) for of_one in landed for name in of_one}
     return {name: times for name, times in usual.items() if times}
-
-
-def _common_operations(failures: Sequence[Outcome]) -> tuple[str, ...]:
-    """Return the kinds of operations that are in every proof. If a proof has none, all that its run served count."""
-    return _common([outcome.witness or outcome.served for outcome in failures])
 
 
 def _clean_run_s(search: Search, load_s: float) -> float | None:

@@ -233,13 +233,9 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
         (0, fewer, smallest),
     ):
         text = page(max_alike=max_alike, drawings=drawn, **without)
-        if not _is_simulated(run) or len(text.encode(errors="backslashreplace")) <= LARGEST_SIMULATED:
+        if not run.is_simulated or len(text.encode(errors="backslashreplace")) <= LARGEST_SIMULATED:
             break
     return text
-
-
-def _is_simulated(run: StoredRun) -> bool:
-    return run.facts.child("backend").get("name") == "simulator"
 
 
 def _history(path: Path, notes: list[str]) -> History:
@@ -289,6 +285,6 @@ def _axes(run: StoredRun) -> list[ShownAxis]:
     """Return the axes: a simulation has no harness, and a mere history only those that add to its anomalies."""
     axes = axes_of(run.verdict)
     if "history" not in run.facts.child("config"):
-        return [axis for axis in axes if axis.word != "not judged" or not (run.word and _is_simulated(run))]
+        return [axis for axis in axes if axis.word != "not judged" or not (run.word and run.is_simulated)]
     explained = ("safety", "invalid") if run.verdict.anomalies else None
     return [axis for axis in axes if axis.word != "not judged" and (axis.name, axis.word) != explained]

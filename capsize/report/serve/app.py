@@ -13,8 +13,9 @@ import secrets
 import shlex
 from collections import Counter
 from collections.abc import AsyncIterator, Callable, Iterator
+from contextlib import suppress
 from pathlib import Path
-from typing import Any, BinaryIO
+from typing import Any, BinaryIO, TypeVar
 from urllib.parse import quote, urlencode
 
 from markupsafe import escape
@@ -64,6 +65,7 @@ HEADERS = (
 PAGE_ROWS = 200
 TEXTS = {"json", "jsonl", "log", "txt", "toml", "edn", "md", "csv", "yaml", "yml", "conf", "cfg", "html", "htm", "svg"}
 TICK_S = 1.0
+T = TypeVar("T")
 Handler = Callable[[Request, "Served"], Response]
 """Makes a page. It may block: Starlette calls it in a thread."""
 
@@ -165,6 +167,13 @@ def _page(template: str, **facts: Any) -> Response:
     return HTMLResponse(html(f"{template}.html.j2", **facts))
 
 
+def _found(item: T | None) -> T:
+    """Return what the store has at an address. Raises Absent for None."""
+    if item is None:
+        raise Absent
+    return item
+
+
 def _not_found(why: str, code: int = 404) -> Response:
     return HTMLResponse(html("missing.html.j2", title="not found", why=why), code)
 
@@ -238,25 +247,17 @@ def _campaigns(_request: Request, served: Served) -> Response:
 
 def _hunt(request: Request, served: Served) -> Response:
     parts = _parts(request)
-    hunt = hunt_page(served.store, parts[1]) if len(parts) == 2 else None
-    if hunt is None:
-        raise Absent
+    hunt = _found(hunt_page(served.store, parts[1]) if len(parts) == 2 else None)
     return _page("hunt", title=f"hunt {hunt['name']}", hunt=hunt)
 
 
 def _campaign(request: Request, served: Served) -> Response:
     parts = _parts(request)
-    campaign = served.catalogue.campaign(parts[1]) if len(parts) == 2 else None
-    if campaign is None:
-        raise Absent
-    return _page("campaign", campaign=campaign)
+    return _page("campaign", campaign=_found(served.catalogue.campaign(parts[1]) if len(parts) == 2 else None))
 
 
 def _latest(_request: Request, served: Served) -> Response:
-    rows = served.catalogue.rows()
-    if not rows:
-        raise Absent
-    return RedirectResponse(url_of(rows[0]), 302)
+    return RedirectResponse(url_of(_found(next(iter(served.catalogue.rows()), None))), 302)
 
 
 def _compare(request: Request, served: Served) -> Response:
@@ -285,17 +286,12 @@ def _parts(request: Request) -> tuple[str, ...]:
 
 
 def _chosen(request: Request, served: Served) -> RunRow:
-    row = served.catalogue.row(*_parts(request)[1:3])
-    if row is None:
-        raise Absent
-    return row
+    return _found(served.catalogue.row(*_parts(request)[1:3]))
 
 
 def _suite(request: Request, served: Served) -> Response:
     path = _parts(request)[1:]
-    row = next((row for row in served.catalogue.rows() if row.path == path), None)
-    if row is None:
-        raise Absent
+    row = _found(next((row for row in served.catalogue.rows() if row.path == path), None))
     return _not_found(row.because) if row.record is None else _page("suite", row=row)
 
 
@@ -355,7 +351,8 @@ def _files(request: Request, served: Served) -> Response:
         raise Absent
     if "raw" in request.query_params or path[-1].endswith(".gz"):
         file = served.store.open(*row.path, *path)
-        kind = "text/plain; charset=utf-8" if _is_text(path[-1]) else "application/octet-stream"
+        is_text = path[-1].rsplit(".", 1)[-1].lower() in TEXTS
+        kind = "text/plain; charset=utf-8" if is_text else "application/octet-stream"
         name = quote(path[-1], safe="", errors="surrogateescape")
         headers = {
             "content-security-policy": FILE_POLICY,
@@ -367,10 +364,6 @@ def _files(request: Request, served: Served) -> Response:
     with served.store.open(*row.path, *path) as file:
         shown = logs.page(file, at=offset, find=request.query_params.get("find", "")[:200])
     return _page("file", title=path[-1], row=row, path=path, page=shown, url=url_of(row, "files", *path))
-
-
-def _is_text(name: str) -> bool:
-    return name.rsplit(".", 1)[-1].lower() in TEXTS
 
 
 def _chunks(file: BinaryIO) -> Iterator[bytes]:
@@ -407,15 +400,12 @@ async def _follow(request: Request, served: Served, tail: Tail) -> AsyncIterator
         yield b"data: " + json.dumps(now).encode() + b"\n\n"
         if now["state"] != "running":
             return
-        try:
+        with suppress(TimeoutError):
             await asyncio.wait_for(served.ending.wait(), TICK_S)
-        except TimeoutError:
-            continue
 
 
 def _static(request: Request, _served: Served) -> Response:
     name = request.path_params["name"]
-    if name not in STATIC:
-        raise Absent
     kind = "text/css" if name.endswith(".css") else "text/javascript"
-    return Response((STATIC[name] / name).read_bytes(), media_type=kind, headers={"cache-control": "max-age=300"})
+    content = (_found(STATIC.get(name)) / name).read_bytes()
+    return Response(content, media_type=kind, headers={"cache-control": "max-age=300"})

@@ -48,14 +48,10 @@ def find_protos(project: Path) -> list[str]:
     """Return the paths of all .proto files from `project`, the nearest first."""
     names: list[str] = []
     for folder, folders, files in os.walk(project):
-        folders[:] = [each for each in folders if _is_searched(each)]
+        folders[:] = [each for each in folders if not each.startswith(".") and each not in NEVER_SEARCHED]
         paths = (Path(folder, file) for file in files if file.lower().endswith(".proto"))
         names += [path.relative_to(project).as_posix() for path in paths if path.is_file()]
     return sorted(names, key=lambda name: (name.count("/"), name))
-
-
-def _is_searched(folder: str) -> bool:
-    return not folder.startswith(".") and folder not in NEVER_SEARCHED
 
 
 def own_services(project: Path, names: Sequence[str]) -> list[Source]:

@@ -225,7 +225,7 @@ def _number(token: str) -> int | float | str:
 
                 return _of_any_precision(Decimal(found[1]), number)
             if math.isfinite(number):
-                return _whole(number)
+                return int(number) if number.is_integer() else number
             return "##Inf" if number > 0 else "##-Inf"
     except (ValueError, ArithmeticError):
         pass
@@ -239,10 +239,6 @@ def _of_any_precision(exact: Decimal, number: float) -> int | float | str:
     if exact.adjusted() < _MAX_DIGITS and exact == exact.to_integral_value():
         return int(exact)
     return number if math.isfinite(number) and Decimal(repr(number)) == exact else f"{exact}M"
-
-
-def _whole(number: float) -> int | float:
-    return int(number) if number.is_integer() else number
 
 
 def _character(name: str) -> str:

@@ -58,7 +58,7 @@ def read_converted(path: Path, chosen: Chosen, *, as_lines: bool) -> History:
             records, dropped = records + len(block), dropped + len(without)
             first_dropped = first_dropped or next(iter(without), 0)
             columns = zip(Entry._fields, zip(*entries, strict=True), strict=False)
-            builder.add(own_lines, [(name, items) for name, items in columns if _has_values(items)], number)
+            builder.add(own_lines, [(name, items) for name, items in columns if items != (None,) * len(items)], number)
     table = builder.finish()
     if not len(table):
         raise HistoryError(f"the function returned nothing for all {records:,} records; {_EXPECTED}", where=str(path))
@@ -93,10 +93,6 @@ def _as_before(result: Any, *, is_change: bool) -> Before:
     if is_change and type(result) is dict and result.keys() in ({"previous"}, {"found"}):
         return Before(None, result.get("previous", NO_FIELD), result.get("found"))
     return result if type(result) is Before else Before(result, NO_FIELD, None)
-
-
-def _has_values(items: tuple[Any, ...]) -> bool:
-    return items != (None,) * len(items)
 
 
 def converted(
