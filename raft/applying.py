@@ -105,7 +105,7 @@ class Applying(Server):
         if origin is None:
             self.reply(rid, outcome, result, error, log_index)
         else:
-            self.send(ForwardReply(self.new_id(), self.name, origin, self.term, rid, outcome, result, error, log_index))
+            self.send(ForwardReply(*self.header(origin), rid, outcome, result, error, log_index))
 
     def reply(
         self, rid: str, outcome: str, result: Any, error: str, log_index: int, *, term: int | None = None

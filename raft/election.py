@@ -81,7 +81,7 @@ class Election(Membership):
         last = self.log.last
         self.trace("vote_granted", x={"to": self.name, "last": list(last)})
         for peer in self.other_voters():
-            self.send(RequestVote(self.new_id(), self.name, peer, self.term, last.index, last.term, transfer))
+            self.send(RequestVote(*self.header(peer), last.index, last.term, transfer))
         self.count_vote(self.name)
 
     def count_vote(self, voter: str) -> None:
@@ -148,7 +148,7 @@ class Election(Membership):
         """Reply to a candidate."""
 
         def reply() -> None:
-            self.send(VoteReply(self.new_id(), self.name, message.frm, self.term, granted))
+            self.send(VoteReply(*self.header(message.frm), granted))
 
         self.after_vote(reply)
 
@@ -219,7 +219,7 @@ class Election(Membership):
         """Step down within the term. If another voter is ready, ask it to start an election."""
         successor = self.successor()
         if successor is not None:
-            self.send(TimeoutNow(self.new_id(), self.name, successor, self.term))
+            self.send(TimeoutNow(*self.header(successor)))
         self.become_follower()
         self.trace("become_follower", x={"leader": None, "why": why})
 

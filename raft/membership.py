@@ -150,7 +150,7 @@ class Membership(Requests):
             return
         if self.progress[target].match_index >= self.log.last_index:
             self.timeout_now_term = self.term
-            self.send(TimeoutNow(self.new_id(), self.name, target, self.term))
+            self.send(TimeoutNow(*self.header(target)))
         else:
             self.replicate(target)
 

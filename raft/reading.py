@@ -58,7 +58,7 @@ class Reading(Snapshots):
             self.lead_read(Read(rid, None))
         elif self.leader is not None:
             self.local_reads[rid] = LocalRead(key, deadline)
-            self.send(ReadIndexRequest(self.new_id(), self.name, self.leader, self.term, rid))
+            self.send(ReadIndexRequest(*self.header(self.leader), rid))
         else:
             self.reply(rid, "fail", None, "no leader is known", 0)
 
@@ -131,7 +131,7 @@ class Reading(Snapshots):
         if self.role == LEADER:
             self.lead_read(Read(message.rid, message.frm))
         else:
-            self.send(ReadIndexReply(self.new_id(), self.name, message.frm, self.term, message.rid, False, 0))
+            self.send(ReadIndexReply(*self.header(message.frm), message.rid, False, 0))
 
     def lead_read(self, read: Read) -> None:
         """Add a read to the next round, or confirm it with the lease."""
@@ -187,7 +187,7 @@ class Reading(Snapshots):
         if read.origin is None:
             self.read_confirmed(read.rid, index, self.term)
         else:
-            self.send(ReadIndexReply(self.new_id(), self.name, read.origin, self.term, read.rid, True, index))
+            self.send(ReadIndexReply(*self.header(read.origin), read.rid, True, index))
 
     def peer_answered(self, peer: str) -> None:
         super().peer_answered(peer)
@@ -208,7 +208,7 @@ class Reading(Snapshots):
             if read.origin is None:
                 self.refuse_read(read.rid, "leadership was lost")
             else:
-                self.send(ReadIndexReply(self.new_id(), self.name, read.origin, self.term, read.rid, False, 0))
+                self.send(ReadIndexReply(*self.header(read.origin), read.rid, False, 0))
 
     # -- lease (thesis §6.4.1) -------------------------------------------------------------------------------
     def uses_lease(self) -> bool:

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
 from .applying import Applying
 from .log import Entry
-from .messages import AppendEntries, AppendReply
+from .messages import AppendEntries, AppendReply, SnapshotReply
 from .server import LEADER, MS
 
 
@@ -86,25 +85,13 @@ class Replication(Applying):
             self.send_snapshot(peer)
             return
         prev_index, prev_term = self.previous(progress)
-        batch: Sequence[Entry] = ()
+        batch: tuple[Entry, ...] = ()
         last = min(self.sendable_index(), prev_index + self.settings.append_entries_max)
         if entries and last > prev_index:
-            batch = self.log.between(prev_index + 1, last, bytes_max=self.settings.append_bytes_max)
+            batch = tuple(self.log.between(prev_index + 1, last, bytes_max=self.settings.append_bytes_max))
             progress.sent_index = prev_index + len(batch)
             progress.sent_ns = self.now_ns
-        self.send(
-            AppendEntries(
-                self.new_id(),
-                self.name,
-                peer,
-                self.term,
-                prev_index,
-                prev_term,
-                tuple(batch),
-                self.commit_index,
-                self.read_round,
-            )
-        )
+        self.send(AppendEntries(*self.header(peer), prev_index, prev_term, batch, self.commit_index, self.read_round))
 
     def previous(self, progress: Progress) -> tuple[int, int]:
         """Return prevLogIndex and prevLogTerm (Figure 2)."""
@@ -128,23 +115,31 @@ class Replication(Applying):
 
     def on_append_reply(self, message: AppendReply) -> None:
         self.observe_reply_term(message.term)
-        if not self.reply_counts(message):
+        if not self.reply_counts(message) or (progress := self.note_reply(message)) is None:
             return
-        progress = self.progress.get(message.frm)
-        if progress is None or message.round < progress.since_round:
-            return
-        progress.heard_ns = self.now_ns
-        progress.round = max(progress.round, message.round)
         if message.ok:
             self.note_match(progress, message)
         else:
             self.back_up(progress, message)
-        if progress.sent_index and progress.next_index > progress.sent_index:
+        self.go_on_with(message.frm, progress)
+
+    def note_reply(self, message: AppendReply | SnapshotReply) -> Progress | None:
+        """Note that a follower was heard, and return its progress; None if the reply is from before it joined."""
+        progress = self.progress.get(message.frm)
+        if progress is None or message.round < progress.since_round:
+            return None
+        progress.heard_ns = self.now_ns
+        progress.round = max(progress.round, message.round)
+        return progress
+
+    def go_on_with(self, peer: str, progress: Progress) -> None:
+        """Commit what a follower's reply allows, and send it what it still lacks."""
+        if progress.next_index > progress.sent_index:
             progress.sent_index = 0
         self.advance_commit()
-        if self.role == LEADER and message.frm in self.progress:
-            self.replicate(message.frm)
-            self.peer_answered(message.frm)
+        if self.role == LEADER and peer in self.progress:
+            self.replicate(peer)
+            self.peer_answered(peer)
 
     def note_match(self, progress: Progress, message: AppendReply) -> None:
         """Raise nextIndex and matchIndex after a successful reply; a late reply never lowers them."""
@@ -287,20 +282,8 @@ class Replication(Applying):
         assert self.leader is not None
         self._owes_reply = False
         self._acknowledged = self.acknowledged_index()
-        self.send(
-            AppendReply(
-                self.new_id(),
-                self.name,
-                self.leader,
-                self.term,
-                True,
-                self._acknowledged,
-                self.verified_index,
-                None,
-                0,
-                self._leader_round,
-            )
-        )
+        header = self.header(self.leader)
+        self.send(AppendReply(*header, True, self._acknowledged, self.verified_index, None, 0, self._leader_round))
 
     def acknowledged_index(self) -> int:
         """Return the last entry that matches the leader's log and is on this server's disk."""
@@ -310,20 +293,8 @@ class Replication(Applying):
         """Reply that prev_index does not match, or that the message has an old term."""
 
         def reply() -> None:
-            self.send(
-                AppendReply(
-                    self.new_id(),
-                    self.name,
-                    message.frm,
-                    self.term,
-                    False,
-                    message.prev_index,
-                    0,
-                    term,
-                    index,
-                    message.round if message.term == self.term else 0,
-                )
-            )
+            current = message.round if message.term == self.term else 0
+            self.send(AppendReply(*self.header(message.frm), False, message.prev_index, 0, term, index, current))
 
         self.after_meta(reply)
 

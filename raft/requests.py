@@ -64,7 +64,7 @@ class Requests(Reading):
             self.reply(rid, "fail", None, "too many requests wait here", 0)
         else:
             self.forwarded[rid] = Awaited(self.now_ns + self.settings.request_timeout_ms * MS, 0)
-            self.send(Forward(self.new_id(), self.name, self.leader, self.term, rid, kind, client, seq, data))
+            self.send(Forward(*self.header(self.leader), rid, kind, client, seq, data))
 
     def on_forward_reply(self, message: ForwardReply) -> None:
         if self.forwarded.pop(message.rid, None) is not None:

@@ -135,6 +135,10 @@ class Server:
         self._messages_sent += 1
         return f"{self.name}.{self.boot}.{self._messages_sent}"
 
+    def header(self, to: str) -> tuple[str, str, str, int]:
+        """Return the first fields of a new message: its id, sender, receiver and term."""
+        return self.new_id(), self.name, to, self.term
+
     def send(self, message: Message) -> None:
         """Add a message to the effects of this step."""
         if self.tracer is not None:

@@ -13,7 +13,7 @@ from .configuration import Configuration
 from .events import Snapshot
 from .log import CONFIGURATION, Entry, Position, json_text
 from .messages import InstallSnapshot, SnapshotReply
-from .replication import Progress, Replication
+from .replication import Replication
 from .server import LEADER
 
 
@@ -122,31 +122,15 @@ class Snapshots(Replication):
             return
         progress.sent_index = snapshot.base.index
         progress.sent_ns = self.now_ns
-        self.send(
-            InstallSnapshot(self.new_id(), self.name, peer, self.term, *snapshot.base, snapshot.data, self.read_round)
-        )
+        self.send(InstallSnapshot(*self.header(peer), *snapshot.base, snapshot.data, self.read_round))
 
     def on_snapshot_reply(self, message: SnapshotReply) -> None:
         self.observe_reply_term(message.term)
-        if self.role != LEADER or message.term != self.term:
+        if self.role != LEADER or message.term != self.term or (progress := self.note_reply(message)) is None:
             return
-        progress = self.progress.get(message.frm)
-        if progress is None or message.round < progress.since_round:
-            return
-        progress.heard_ns = self.now_ns
-        progress.round = max(progress.round, message.round)
-        self._snapshot_matched(progress, message.index)
-        self.advance_commit()
-        if self.role == LEADER and message.frm in self.progress:
-            self.replicate(message.frm)
-            self.peer_answered(message.frm)
-
-    @staticmethod
-    def _snapshot_matched(progress: Progress, index: int) -> None:
-        progress.match_index = max(progress.match_index, index)
+        progress.match_index = max(progress.match_index, message.index)
         progress.next_index = max(progress.next_index, progress.match_index + 1)
-        if progress.next_index > progress.sent_index:
-            progress.sent_index = 0
+        self.go_on_with(message.frm, progress)
 
     # -- installing ------------------------------------------------------------------------------------------
     def on_install_snapshot(self, message: InstallSnapshot) -> None:
@@ -178,4 +162,4 @@ class Snapshots(Replication):
     def answer_snapshot(self, message: InstallSnapshot, index: int) -> None:
         """Tell the leader that the log up to `index` is durable here; 0: its term is old."""
         current = message.round if message.term == self.term else 0
-        self.send(SnapshotReply(self.new_id(), self.name, message.frm, self.term, index, current))
+        self.send(SnapshotReply(*self.header(message.frm), index, current))

@@ -65,7 +65,7 @@ class StateMachine:
 
     def read(self, key: Any) -> Any:
         """Return the value of `key`, or None."""
-        return self.values.get(_name(key))
+        return self.values.get(json_text(key))
 
     @property
     def state_hash(self) -> str:
@@ -76,7 +76,7 @@ class StateMachine:
         """Execute one command. An invalid command fails and changes nothing."""
         if f == "txn":
             return self.transact(value)
-        name = _name(key)
+        name = json_text(key)
         old = self.values.get(name)
         if f in ("put", "write"):
             self.set(name, value)
@@ -111,7 +111,7 @@ class StateMachine:
         changed: dict[str, Any] = {}
         done: list[list[Any]] = []
         for f, key, value in operations:
-            name = _name(key)
+            name = json_text(key)
             old = changed[name] if name in changed else self.values.get(name)
             if f == "r":
                 done.append([f, key, old])
@@ -188,10 +188,6 @@ class StateMachine:
             self.set(name, value)
         for client, seq, result in state["sessions"]:
             self.remember(client, Session(seq, Result(*result)))
-
-
-def _name(key: Any) -> str:
-    return json_text(key)
 
 
 def _same(value: Any, other: Any) -> bool:

@@ -107,8 +107,4 @@ class ThrottledSnapshots(Core):
             super().send_snapshot(peer)
             return
         index, term = self.log.base
-        self.send(
-            AppendEntries(
-                self.new_id(), self.name, peer, self.term, index, term, (), self.commit_index, self.read_round
-            )
-        )
+        self.send(AppendEntries(*self.header(peer), index, term, (), self.commit_index, self.read_round))
