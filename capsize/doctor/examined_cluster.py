@@ -268,12 +268,12 @@ class ExaminedCluster(Cluster):
         advice = state.advice or (LONGER_READ if node.process().alive else None)
         return f"{state.text}; {advice}" if advice else state.text
 
-    def read_with(self, worker: Worker, op: Invocation, *, within_s: float = 20.0) -> Value:
+    def read_with(self, worker: Worker, op: Invocation) -> Value:
         """Read with this client until it gets an answer: right after another check, a cluster may not be ready.
 
         Raises AdapterError if there is no answer in time.
         """
-        within_s += self.system.rejoin_s
+        within_s = 20.0 + self.system.rejoin_s
         deadline = time.monotonic() + within_s
         while (sent := worker.send(op)).reply is None:
             if time.monotonic() > deadline:

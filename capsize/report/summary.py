@@ -101,18 +101,13 @@ class Summary:
 
 
 def summarize(
-    run: StoredRun,
-    history: History | None = None,
-    folder: Path | None = None,
-    *,
-    traces: Traces | None = None,
-    max_rows: int = MAX_ROWS,
+    run: StoredRun, history: History | None = None, folder: Path | None = None, *, traces: Traces | None = None
 ) -> Summary:
     """Return the summary of an invalid run. Never raises: what damaged files do not give is left out.
 
     `folder` has the traces and logs, and the history unless that is given. A bare history has no folder.
     """
-    summary = Summary(run.root_cause.sentence.removesuffix(".") or "a checker found the run invalid", max_rows=max_rows)
+    summary = Summary(run.root_cause.sentence.removesuffix(".") or "a checker found the run invalid")
     if folder is not None and "history" not in run.facts.child("config"):
         summary = replace(summary, next_step=shlex.join(["capsize", "shrink", str(folder)]))
     try:

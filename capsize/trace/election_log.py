@@ -101,11 +101,11 @@ def election_traces(
     names = {line.id: line.node for log in logs for line in log}
     if any(names[line.id] != line.node for log in logs for line in log):
         return []
-    _match_votes(logs, names, one_clock=offset_ns is not None)
+    _match_votes(logs, one_clock=offset_ns is not None)
     return [_Writer(log[0].node, names, offset_ns).trace(log, wiped=log[0].node in wiped) for log in logs]
 
 
-def _match_votes(logs: Sequence[Sequence[Line]], names: Mapping[str, str], *, one_clock: bool) -> None:
+def _match_votes(logs: Sequence[Sequence[Line]], *, one_clock: bool) -> None:
     """Find the vote behind each receipt, and the candidacy behind each vote."""
     given: dict[tuple[str, int], list[Line]] = {}
     """By voter id and term, the lines in which it voted, also for itself."""

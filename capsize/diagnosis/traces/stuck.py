@@ -41,7 +41,7 @@ def what_is_stuck(nodes: Sequence[NodeTimeline], traces: Traces) -> str:
             found = ["no node led, and none became candidate."]
         else:
             found = [*_not_applied(events)]
-            found += _of_leaders(events, traces) if "leader" in roles else _of_elections(events)
+            found += _of_leaders(events) if "leader" in roles else _of_elections(events)
         text = " ".join([*filter(None, found)][:MAX_SENTENCES])
         return text and visible(f"In the last {(end_ns - start_ns) / 1e9:.2g} s, {text}", 600)
     return ""
@@ -90,7 +90,7 @@ def _of_elections(events: Events) -> Iterator[str]:
         yield f"{node}{own} asked for {'pre-votes' if kind == 'PV' else 'votes'}: {'; '.join(replies)}."
 
 
-def _of_leaders(events: Events, traces: Traces) -> Iterator[str]:
+def _of_leaders(events: Events) -> Iterator[str]:
     elected = [event for its in events.values() for event in its if event.ev == "become_leader"]
     if len(elected) >= OFTEN:
         names = joined(sorted({event.node for event in elected}))
@@ -98,11 +98,11 @@ def _of_leaders(events: Events, traces: Traces) -> Iterator[str]:
     for node, its in events.items():
         term = _constant(its, "term")
         if term is not None and all(event.state.role == "L" for event in its):
-            yield from _not_committed(node, term, its, traces)
+            yield from _not_committed(node, term, its)
             yield from _not_replicated(node, events)
 
 
-def _not_committed(leader: str, term: int, its: Sequence[TraceEvent], traces: Traces) -> Iterator[str]:
+def _not_committed(leader: str, term: int, its: Sequence[TraceEvent]) -> Iterator[str]:
     commit, voters = _constant(its, "commit"), its[-1].state.cfg
     if commit is None or not voters or any(event.state.cfg != voters for event in its):
         return

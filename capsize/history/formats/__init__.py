@@ -123,11 +123,10 @@ def _read_chosen(format: str, path: Path, chosen: Chosen | None) -> History:
     return read(path) if chosen is None else read(path, chosen)
 
 
-def recognise(path: Path, chosen: Chosen | None = None, *, known_names: bool = False) -> str:
+def recognise(path: Path, chosen: Chosen | None = None) -> str:
     """Return the name of the format of `path`, by its first bytes. Raises HistoryError for an unknown format.
 
-    Tables may have names that capsize does not know: then their reader says how to name them. With `known_names`, they
-    are no histories.
+    Tables may have names that capsize does not know: then their reader says how to name them.
     """
     from capsize.history.formats.blocks import JSON_OBJECTS, ONLY_RETURNS, open_text
     from capsize.history.formats.mapping.options import NOTHING_CHOSEN
@@ -146,7 +145,7 @@ def recognise(path: Path, chosen: Chosen | None = None, *, known_names: bool = F
             return "etcd-report"
         if _DBCOP.match(head):
             return "dbcop"
-        events = all(name.search(head) for name in _OF_EVENTS) or known_names or b'"capsize"' in first
+        events = all(name.search(head) for name in _OF_EVENTS) or b'"capsize"' in first
         events = events or (_BARE_TRANSACTION.search(head) is not None and not _EVENT.search(head))
         return "json" if events and (_EVENT.search(head) or not _STARTS.search(head)) else "operations"
     if head.startswith(b"JEPSEN") or path.suffix == ".fressian":
@@ -172,7 +171,7 @@ def recognise(path: Path, chosen: Chosen | None = None, *, known_names: bool = F
         return "operations" if named and not _EDN_EVENT.search(head) else "edn"
     from capsize.history.formats.table.delimited import looks_like_table
 
-    if looks_like_table(head, chosen or NOTHING_CHOSEN, known_names=known_names):
+    if looks_like_table(head, chosen or NOTHING_CHOSEN):
         return "operations"
     from capsize.history.formats.sessions import looks_like_sessions
 

@@ -125,22 +125,22 @@ class Delimited:
         return lines, [list(column) for column in zip(*rows, strict=True)]
 
 
-def looks_like_table(head: bytes, chosen: Chosen, *, known_names: bool = False) -> bool:
+def looks_like_table(head: bytes, chosen: Chosen) -> bool:
     """Return whether a file that begins with `head` has a line with the names of columns for operations."""
     text = head.decode(errors="replace")  # reading the table then names the cause
-    return find_header(text.split("\n")[: MAX_TITLES + 1], chosen, known_names=known_names) is not None
+    return find_header(text.split("\n")[: MAX_TITLES + 1], chosen) is not None
 
 
-def find_header(lines: Sequence[str], chosen: Chosen, *, known_names: bool = False) -> tuple[int, str] | None:
+def find_header(lines: Sequence[str], chosen: Chosen) -> tuple[int, str] | None:
     """Return the number of the line with the names of the columns, from 0, and the separator; None without one.
 
-    If they need not be `known_names`, any names above a row with other texts, such as numbers, are some.
+    Without known ones, any names above a row with other texts, such as numbers, are some.
     """
     for number, line in enumerate(lines[:MAX_TITLES]):
         for separator in SEPARATORS:
             if is_header(names_in(line, separator), chosen):
                 return number, separator
-    for number, line in enumerate([] if known_names else lines[:MAX_TITLES]):
+    for number, line in enumerate(lines[:MAX_TITLES]):
         for separator in SEPARATORS:
             names = names_in(line, separator)
             if len(names) <= 3 or not all(map(_NAME.match, names[not names[0] :])):  # pandas' first has no name
