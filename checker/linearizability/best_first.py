@@ -283,8 +283,12 @@ class Search:
     def refused(self) -> list[int]:
         """Return the operations whose answers are impossible in the furthest configuration."""
         first, done, state = self.furthest[:3]
-        ready = [index for index in self.open[first] if self._can_start(index, first, done)]
-        return [index for index in ready if not self.transitions.follow(state, self.kinds[index])]
+        ready = [index for index in self.open[first] if self._is_step(index) and self._can_start(index, first, done)]
+        return [index for index in ready if not self.transitions.follow(self.model_state(state), self.kinds[index])]
+
+    def _is_step(self, index: int) -> bool:
+        """Return whether the model has a step for an operation."""
+        return True
 
     def _legal(self) -> Legal:
         return Legal(

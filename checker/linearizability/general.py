@@ -25,6 +25,7 @@ import itertools
 import sys
 from collections.abc import Hashable, Mapping, Sequence
 from functools import partial
+from heapq import heappop, heappush
 from typing import Any
 
 from capsize.checker.budget import Budget
@@ -101,12 +102,12 @@ class _Frontier:
         bound = {*self.before, *self.before.values()}  # operations with a fixed order are equal to no other
         first: dict[Hashable, int] = {}
         self.kinds = [first.setdefault(at if at in bound else self._kind(at), at) for at in range(len(operations))]
+        """For each operation, the first one that is equal to it."""
         self.observing = [model.observes(op) for op in self.operations]
-        self.slots: list[int] = []  # slot -> operation, -1 when free
+        self.returns = [op.ret or 0 for op in self.operations]
+        self.free: list[int] = []  # a heap of the slots that are no longer used
         self.open: list[int] = []  # open operations that return, the next to return first
-        self.available: dict[int, int] = {}  # pending class -> how many were called
-        self.example: dict[int, int] = {}  # pending class -> an operation of it
-        self.class_of: dict[int, int] = {}
+        self.available: dict[int, int] = {}  # pending kind -> how many were called
         self.slot_of: dict[int, int] = {}
         self.memory: dict[tuple[Any, int], tuple[Any] | None] = {}
         self.memory_bytes = 0
@@ -142,20 +143,14 @@ class _Frontier:
     def _call(self, index: int, frontier: Configurations) -> Configurations:
         op = self.operations[index]
         if op.ret is None:
-            number = self.class_of.setdefault(self.kinds[index], len(self.class_of))
-            self.available[number] = self.available.get(number, 0) + 1
-            self.example.setdefault(number, index)
+            self.available[self.kinds[index]] = self.available.get(self.kinds[index], 0) + 1
             return frontier
         if not self.open:
             self.quiet_at = op.call
             self.largest = max(sys.getsizeof(state) for state, _, _ in frontier)
-        slot = self.slots.index(-1) if -1 in self.slots else len(self.slots)
-        if slot == len(self.slots):
-            self.slots.append(-1)
-        self.slots[slot] = index
-        self.slot_of[index] = slot
+        slot = self.slot_of[index] = heappop(self.free) if self.free else len(self.open)
         self.open.append(index)
-        self.open.sort(key=self._deadline)
+        self.open.sort(key=self.returns.__getitem__)
         if not self.observing[index]:
             return frontier
         bit = 1 << slot
@@ -196,7 +191,7 @@ class _Frontier:
                     waiting.append(following)
             most = max(most, len(seen) + len(survivors))
             self._spend(most)
-        self.slots[slot] = -1
+        heappush(self.free, slot)
         self.open.remove(index)
         return self._undominated(survivors)
 
@@ -240,12 +235,12 @@ class _Frontier:
             if following is not None:
                 successors.append(self._absorb(following[0], done | 1 << slot, used))
         spent = dict(used)
-        for number, count in self.available.items():
-            if spent.get(number, 0) >= count or (self.before and self._waits(self.example[number], done)):
+        for kind, count in self.available.items():
+            if spent.get(kind, 0) >= count or (self.before and self._waits(kind, done)):
                 continue
-            following = self._follow(state, self.example[number])
+            following = self._follow(state, kind)
             if following is not None and following[0] != state:
-                used_now = tuple(sorted({**spent, number: spent.get(number, 0) + 1}.items()))
+                used_now = tuple(sorted({**spent, kind: spent.get(kind, 0) + 1}.items()))
                 successors.append(self._absorb(following[0], done, used_now))
         return successors
 
@@ -288,11 +283,6 @@ class _Frontier:
         is_known = op.outcome == "ok"
         return (op.f, typed(op.value), is_known, typed(op.result) if is_known else None)
 
-    def _deadline(self, index: int) -> int:
-        ret = self.operations[index].ret
-        assert ret is not None
-        return ret
-
     def _spend(self, configurations: int) -> None:
         self.steps += 1
         self.bytes = max(self.bytes, configurations * (_CONFIGURATION_BYTES + self.largest) + self.memory_bytes)
@@ -305,7 +295,7 @@ class _Frontier:
         shown = sorted(frontier, key=lambda one: (self.model.describe_state(one[0]), one[1], one[2]))[:LAST_SHOWN]
         last: list[dict[str, Any]] = []
         # `_return` has already closed the operation: add it to the open ones again.
-        waiting = sorted({*self.open, index}, key=self._deadline)
+        waiting = sorted({*self.open, index}, key=self.returns.__getitem__)
         for state, done, _ in shown:
             refused = [other for other in waiting if other == index or not done >> self.slot_of[other] & 1]
             last.append(

@@ -61,9 +61,7 @@ class KeyColumns:
     @property
     def positions(self) -> int:
         """One more than the largest position."""
-        if not len(self):
-            return 0
-        return int(max(self.call.max(), self.ret.max())) + 1
+        return int(max(self.call.max(initial=-1), self.ret.max(initial=-1))) + 1
 
     def only(self, kept: Mask) -> KeyColumns:
         """Return the rows for which `kept` is true."""

@@ -10,7 +10,7 @@ from capsize.checker.linearizability.best_first import Search
 from capsize.checker.linearizability.outcome import Outcome
 from capsize.checker.linearizability.transitions import SpecTransitions, transitions_of
 from capsize.checker.models.model import Model
-from capsize.checker.spec.machine import Machine, State
+from capsize.checker.spec.machine import Machine
 from capsize.checker.spec.model import SpecModel
 from capsize.checker.spec.state import OrderMatters
 from capsize.checker.spec.time_steps import uses_time
@@ -49,8 +49,8 @@ class _UsesTime(Exception):
 
 
 class _Untimed(SpecTransitions):
-    def _compute(self, state: State, kind: int) -> Sequence[State]:
+    def _compute(self, state: int, kind: int) -> Sequence[int]:
         states = super()._compute(state, kind)
-        if any(map(uses_time, states)):
+        if any(uses_time(self.state(after)) for after in states):
             raise _UsesTime
         return states

@@ -41,29 +41,26 @@ class Transitions(ABC):
         """Return the states after an operation; none if its answer is impossible."""
         known = self._known[kind].get(state)
         if known is None:
-            before = self._states[state]
-            numbers = [state if after is before else self._number(after) for after in self._compute(before, kind)]
-            known = self._known[kind][state] = tuple(dict.fromkeys(numbers))
-            self._note(state, kind, numbers)
+            known = self._known[kind][state] = tuple(dict.fromkeys(self._compute(state, kind)))
             self.bytes += BYTES_PER_TRANSITION
         return known
 
-    def _number(self, state: Hashable) -> int:
+    def _number(self, state: Hashable, before: int) -> int:
+        """Return the number of a state that follows the one with the number `before`."""
+        if state is self._states[before]:
+            return before
         number = self._numbers.setdefault(typed(state), len(self._states))
         if number == len(self._states):
             self._states.append(state)
             self.bytes += BYTES_PER_STATE + (BYTES_PER_LEAF * state.size if isinstance(state, State) else 0)
         return number
 
-    def _note(self, state: int, kind: int, numbers: Sequence[int]) -> None:  # noqa: B027 (optional)
-        """Receive the numbers of the states that `_compute` has just returned."""
-
     def _owner(self, op: Operation) -> Hashable:
         """Return what distinguishes `op` from an operation with the same request and answer."""
         return None
 
     @abstractmethod
-    def _compute(self, state: Any, kind: int) -> Sequence[Hashable]: ...
+    def _compute(self, state: int, kind: int) -> Sequence[int]: ...
 
     @abstractmethod
     def checks(self, op: Operation) -> bool:
@@ -88,10 +85,10 @@ class ModelTransitions(Transitions):
     def _owner(self, op: Operation) -> Hashable:
         return None if self._model.anonymous else op.identity
 
-    def _compute(self, state: Any, kind: int) -> Sequence[Hashable]:
+    def _compute(self, state: int, kind: int) -> Sequence[int]:
         self.steps += 1
-        after = self._model.step(state, self._examples[kind])
-        return () if isinstance(after, Inconsistent) else (after,)
+        after = self._model.step(self._states[state], self._examples[kind])
+        return () if isinstance(after, Inconsistent) else (self._number(after, state),)
 
     def checks(self, op: Operation) -> bool:
         return op.outcome == "ok" or not self._model.observes(op)
@@ -113,7 +110,6 @@ class SpecTransitions(Transitions):
         super().__init__(machine.start())
         self._model, self.machine = model, machine
         self._calls: dict[int, tuple[Request, Any]] = {}
-        self._latest: list[DecidedCall] = []
         self._steps: dict[tuple[int, int, int], DecidedCall] = {}
 
     def call(self, kind: int) -> tuple[Request, Any]:
@@ -138,17 +134,15 @@ class SpecTransitions(Transitions):
     def _owner(self, op: Operation) -> Hashable:
         return repr(thaw((op.value, op.result)))  # a class tells {} from [], and 1.0 from 1
 
-    def _compute(self, state: State, kind: int) -> Sequence[State]:
+    def _compute(self, state: int, kind: int) -> Sequence[int]:
         cost = self.machine.cost
-        moves = self.machine.moves(state, *self.call(kind))
+        moves = self.machine.moves(self._states[state], *self.call(kind))
         self.steps += (self.machine.cost - cost) // LEAVES_PER_STEP
-        self._latest = [step for step, _ in moves]
-        return [after for _, after in moves]
-
-    def _note(self, state: int, kind: int, numbers: Sequence[int]) -> None:
-        for after, step in zip(numbers, self._latest, strict=True):
+        self.bytes += BYTES_PER_STEP * len(moves)
+        numbers = [self._number(after, state) for _, after in moves]
+        for after, (step, _) in zip(numbers, moves, strict=True):
             self._steps.setdefault((state, kind, after), step)
-        self.bytes += BYTES_PER_STEP * len(numbers)
+        return numbers
 
     def checks(self, op: Operation) -> bool:
         return self._model.checks(op)

@@ -83,12 +83,10 @@ class _Search:
                 continue
             seen.add((after, following))
             self.bytes += size
-            for what, spent, most in (
-                ("steps", self.steps, self.budget.steps_or_all),
-                ("bytes", self.bytes, self.budget.bytes_or_all),
-            ):
-                if spent > most:
-                    return self._exhausted(what, furthest)
+            if self.steps > self.budget.steps_or_all:
+                return self._exhausted("steps", furthest)
+            if self.bytes > self.budget.bytes_or_all:
+                return self._exhausted("bytes", furthest)
             while first < len(self.by_return) and after >> self.by_return[first] & 1:
                 first += 1
             stack.append((after, first, following, self._candidates(after, first)))

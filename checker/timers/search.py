@@ -160,21 +160,14 @@ class TimedSearch(Search):
         return [
             timer_operation(~index) if index < 0 else self.rows[index]
             for index, _ in self.best_order()
-            if index < 0 or self._needed[index] is None
+            if self._is_step(index)
         ]
 
     def model_state(self, state: int) -> int:
         return self._states[state].state
 
-    def refused(self) -> list[int]:
-        first, done, state = self.furthest[:3]
-        return [
-            index
-            for index in self.open[first]
-            if self._needed[index] is None
-            and self._can_start(index, first, done)
-            and not self.transitions.follow(self.model_state(state), self.kinds[index])
-        ]
+    def _is_step(self, index: int) -> bool:
+        return index < 0 or self._needed[index] is None
 
     def _follow(self, first: int, state: int, index: int) -> Sequence[int]:
         timed = self._states[state]
@@ -232,7 +225,7 @@ class TimedSearch(Search):
         )
 
     def _move_between(self, first: int, before: TimedState, index: int, after: TimedState) -> Move | None:
-        if index >= 0 and self._needed[index] is not None:
+        if not self._is_step(index):
             return None
         return next(move for move, state in self._successors(first, before, index) if state == after)
 

@@ -19,7 +19,7 @@ import sys
 import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
-from functools import cache, cached_property, partial
+from functools import cache, cached_property
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -81,12 +81,9 @@ class Kernel:
             log.info("machine code cannot be loaded: %s", error)
             return ""
 
-    def compile(self) -> Callable[..., Any] | None:
-        """Return the compiled form, which later calls prefer, too; None if Numba does not work."""
-        if not (self.is_stored or _working_numba() is not None):
-            return None
-        self._preferred = True
-        return partial(self, True)
+    def compile(self) -> None:
+        """Make later calls prefer the compiled form, if Numba works."""
+        self._preferred = self.is_stored or _working_numba() is not None
 
     def want(self) -> None:
         """Have this function compiled after the end of this process, for the arguments of its next call."""

@@ -26,10 +26,7 @@ def compile_loop(numba: Any, function: Callable[..., Any], helpers: Sequence[str
     signature = tuple(_numba_type(numba, type_name) for type_name in types)
     compiled.compile(signature)
     name = compiled.overloads[signature].fndesc.llvm_func_name
-    code = machine_code.object_of(compiled.inspect_llvm(signature), name, types)
-    if code is None:
-        raise NotImplementedError(f"{function.__name__} needs Numba's library when it runs")
-    return code
+    return machine_code.object_of(compiled.inspect_llvm(signature), name, types)
 
 
 def _numba_type(numba: Any, type_name: str) -> Any:

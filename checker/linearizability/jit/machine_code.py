@@ -148,9 +148,8 @@ def stored_kind(source: str, name: str, print_of_code: str) -> str:
     begin = f"{name}-{print_of_code}-"
     for folder in folders(source):
         with suppress(OSError):
-            names = [name for name in os.listdir(folder) if name.startswith(begin)]  # noqa: PTH208
-            for name in names:
-                if name.startswith(f"{begin}{_processor()}-"):
+            for name in os.listdir(folder):  # noqa: PTH208
+                if name.startswith(begin) and name.startswith(f"{begin}{_processor()}-"):  # the first test is quicker
                     with (folder / name).open("rb") as file:
                         return "plain" if file.read(CHECKSUM + len(PLAIN)).endswith(PLAIN) else "linked"
     return ""
@@ -212,14 +211,14 @@ def _target_machine() -> Any:
     return target.create_target_machine(cpu=cpu, features=features, opt=3, jit=True)
 
 
-def object_of(assembly: str, name: str, types: Sequence[str]) -> bytes | None:
+def object_of(assembly: str, name: str, types: Sequence[str]) -> bytes:
     """Return the machine code for LLVM's `assembly`, whose function `name` is called "kernel" in it.
 
-    None if it calls functions of a library. Raises TypeError if `MachineCode` could not pass it arguments of `types`.
+    Raises NotImplementedError if it calls a library, TypeError if `MachineCode` could not pass it arguments of `types`.
     """
     module = _llvm().parse_assembly(assembly)
     if any(each.is_declaration and not each.name.startswith("llvm.") for each in module.functions):
-        return None
+        raise NotImplementedError("the loop needs Numba's library when it runs")
     if len(list(module.get_function(name).arguments)) != 2 + sum(map(_machine_words, types)):
         raise TypeError("Numba's calling convention has changed")
     module.get_function(name).name = "kernel"

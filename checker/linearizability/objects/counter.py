@@ -114,7 +114,6 @@ class _Search:
         self.direction = 0 if len(signs) == 2 else 1 if True in signs else -1
         """1 if the number never falls, -1 if it never rises: then an answer that it has passed is impossible."""
         self.free: list[int] = []
-        self.bits = 0
         self.bit_of: dict[int, int] = {}
         self.showing: dict[int, CounterOperation] = {}
         """Bit -> an open operation that shows the number."""
@@ -149,10 +148,7 @@ class _Search:
         if step.op.ret is None:
             self._time_out(step.amount)
             return frontier
-        if not self.free:
-            self.free.append(1 << self.bits)
-            self.bits += 1
-        bit = self.bit_of[number] = self.free.pop()
+        bit = self.bit_of[number] = self.free.pop() if self.free else 1 << len(self.bit_of)
         if step.needs is None:
             insort(self.adding.setdefault(step.amount, []), (step.op.ret, bit))
             return frontier
@@ -247,8 +243,7 @@ class _Search:
             bits, more = 0, list[tuple[int, int]]()
             for amount, count in chosen:
                 mine = self._undone(amount, done)
-                for bit in mine[:count]:
-                    bits |= bit
+                bits |= sum(mine[:count])
                 if count > len(mine):
                     more.append((amount, count - len(mine)))
             yield bits, _with(used, more)

@@ -91,7 +91,7 @@ class Contents:
                 return Contradiction("never-written", (op,) if put is None else (op, put))
         return None
 
-    def decided(self, check: Callable[[list[ReadUntil]], Contradiction | None]) -> Answer:
+    def decided(self, check: Callable[[Contents, list[ReadUntil]], Contradiction | None]) -> Answer:
         """Return the answer of `check` for the best order of the reads that their times allow."""
         if any(read.call < self.answered for read in self.reads):
             return None
@@ -104,7 +104,7 @@ class Contents:
             for read in reversed(order):
                 until = min(until, read.ret or 0)
                 moments.append(ReadUntil(shown(read), read, until))
-            wrong = self._too_early(moments) or check(moments[::-1])
+            wrong = self._too_early(moments) or check(self, moments[::-1])
             if wrong is None:
                 return Legal()
             first = first or wrong
@@ -157,11 +157,7 @@ def decide_queue(operations: Iterable[Operation]) -> Answer:
     if queue is None:
         return None
     queue.found_empty()
-    return (
-        queue.from_nowhere()
-        or _more_than_once(queue)
-        or queue.decided(lambda moments: _find_contradiction(queue, moments))
-    )
+    return queue.from_nowhere() or _more_than_once(queue) or queue.decided(_find_contradiction)
 
 
 def decide_at_least_once(operations: Iterable[Operation]) -> Answer:
@@ -173,7 +169,7 @@ def decide_at_least_once(operations: Iterable[Operation]) -> Answer:
     queue.found_empty()
     if queue.empty:
         return queue.from_nowhere() or _emptied(queue)
-    return queue.from_nowhere() or queue.decided(lambda moments: _missing(queue, moments))
+    return queue.from_nowhere() or queue.decided(_missing)
 
 
 def _emptied(queue: Contents) -> Answer:
