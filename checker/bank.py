@@ -8,9 +8,8 @@ from fractions import Fraction
 from math import floor, log10
 from typing import Any
 
-from capsize.checker.checker import holds_across_rollbacks
+from capsize.checker.checker import holds_across_rollbacks, unreadable
 from capsize.checker.models.model import plain
-from capsize.errors import HistoryError
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
 from capsize.history.verdict import Anomaly
@@ -29,7 +28,7 @@ BALANCES = ("balances", "accounts")
 @holds_across_rollbacks
 def balanced_books(history: History) -> Iterator[Anomaly]:
     """Money was made or lost, or an account was overdrawn."""
-    yield from _wrong_totals(history)
+    yield from overdrafts_allowed(history)
     for op in history:
         if not is_own(op) and (negative := [amount for amount in balances(op) if amount < 0]):
             yield Anomaly(
@@ -45,10 +44,6 @@ def balanced_books(history: History) -> Iterator[Anomaly]:
 @holds_across_rollbacks
 def overdrafts_allowed(history: History) -> Iterator[Anomaly]:
     """Money was made or lost: one read of all accounts shows another total than the others."""
-    yield from _wrong_totals(history)
-
-
-def _wrong_totals(history: History) -> Iterator[Anomaly]:
     reads: dict[Value, list[tuple[Amount, Operation]]] = defaultdict(list)
     first_transfer: dict[Value, int] = {}
     for op in history:
@@ -112,11 +107,8 @@ def balances(op: Operation) -> list[Amount]:
         answer = tuple(part[2] for part in answer)
     amounts = _amounts(() if answer is None else answer)
     if amounts is None:
-        raise HistoryError(
-            f"a read of all accounts shows {plain(answer)[:80]}; expected a number for each account, as in "
-            "{0 10, 1 10} or [10 10]",
-            where=f"process {op.process}, {op.call_ns:,} ns",
-        )
+        expected = "a number for each account, as in {0 10, 1 10} or [10 10]"
+        raise unreadable(op, f"a read of all accounts shows {plain(answer)[:80]}; expected {expected}")
     return _without_rounding_errors(amounts)
 
 

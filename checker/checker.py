@@ -95,6 +95,11 @@ class FunctionChecker:
         )
 
 
+def unreadable(op: Operation, problem: str) -> HistoryError:
+    """Return the error for an operation whose value or answer does not have the form that a checker needs."""
+    return HistoryError(problem, where=f"process {op.process}, {op.call_ns:,} ns")
+
+
 def as_checker(given: Any) -> Checker:
     """Return a function, or an instance of a class without arguments, as a checker; raises UsageError for others."""
     made = given() if isinstance(given, type) else given

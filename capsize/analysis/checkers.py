@@ -81,7 +81,7 @@ def _check_health(evidence: Evidence) -> list[Verdict]:
         reads=evidence.reads,
         is_durable=evidence.run.get("durable") is True,
     )
-    return [health.check(evidence.history, evidence.budget)]
+    return [health.check(evidence.history)]
 
 
 def _check_processes(evidence: Evidence) -> list[Verdict]:

@@ -31,10 +31,6 @@ class Loss(NamedTuple):
     after_ns: int
     before_ns: int
 
-    def at(self, time_ns: int) -> Rollback:
-        """Return it as a rollback at this time."""
-        return Rollback("assumed", min(self.earliest_ns, time_ns), min(self.latest_ns, time_ns), time_ns, time_ns)
-
 
 def went_back(recheck: Recheck) -> Fit | None:
     """Return "state-went-back" if the same rollbacks suit all keys, else "keys-went-back" if each key has its own."""
@@ -49,15 +45,11 @@ def went_back(recheck: Recheck) -> Fit | None:
     try:
         if lost and len(events) <= MAX_RETURNS and (timed := _of_all_keys(recheck, events)) is not None:
             gone = sorted({*lost, *_gone(recheck, recheck.history, timed)})
-            return Fit("state-went-back", len(timed), tuple(gone), unique=unique, returns=tuple(map(_as_return, timed)))
+            return Fit("state-went-back", len(timed), tuple(gone), unique=unique, returns=_as_returns(timed))
     except OutOfSteps:
         recheck.was_undecided = True
     size = sum(map(len, of_keys.values()))
-    return (
-        Fit("keys-went-back", size, tuple(lost), unique=unique, returns=tuple(map(_as_return, events)))
-        if lost
-        else None
-    )
+    return Fit("keys-went-back", size, tuple(lost), unique=unique, returns=_as_returns(events)) if lost else None
 
 
 def _losses_of(recheck: Recheck, key: Key) -> list[Loss] | None:
@@ -74,7 +66,12 @@ def _losses_of(recheck: Recheck, key: Key) -> list[Loss] | None:
 
 
 def _as_rollbacks(losses: Sequence[Loss]) -> list[Rollback]:
-    return [loss.at(loss.after_ns) for loss in losses]
+    """Return the losses as rollbacks, each at its earliest time."""
+    return [Rollback("assumed", min(earliest, at), min(latest, at), at, at) for earliest, latest, at, _ in losses]
+
+
+def _as_returns(losses: Sequence[Loss]) -> tuple[Return, ...]:
+    return tuple(Return(loss.latest_ns, loss.after_ns, loss.before_ns) for loss in losses)
 
 
 def _loss_before(recheck: Recheck, history: History, wrong: int) -> Loss | None:
@@ -152,7 +149,3 @@ def _gone(recheck: Recheck, history: History, losses: Sequence[Loss]) -> list[in
         for row, op in zip(part.columns.row.tolist(), part, strict=True)
         if not (recheck.model.observes(op) or changed_nothing(op))
     ]
-
-
-def _as_return(loss: Loss) -> Return:
-    return Return(loss.latest_ns, loss.after_ns, loss.before_ns)

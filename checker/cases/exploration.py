@@ -64,19 +64,13 @@ class Exploration:
 
     def scripts(self, event: Event) -> dict[str, Script]:
         """Return the scripts for an event by names such as "renew#2.1", each case's shortest first."""
+        scripts = {Event.RESTART: self._singles, Event.COLLISION: self._pairs, Event.DEADLINE: self._deadlines.values()}
         numbers = Counter[Case]()
         named: dict[str, Script] = {}
-        for script in sorted(self._scripts(event), key=lambda script: len(script.setup)):
+        for script in sorted(scripts[event], key=lambda script: len(script.setup)):
             numbers[script.case] += 1
             named[f"{self.names[script.case]}.{numbers[script.case]}"] = script
         return named
-
-    def _scripts(self, event: Event) -> list[Script]:
-        if event is Event.RESTART:
-            return self._singles
-        if event is Event.COLLISION:
-            return self._pairs
-        return list(self._deadlines.values())
 
     def _script(self, position: Position, case: Case, action: Action) -> Script:
         is_empty = position.state.snapshot == self._dry_run.start.state.snapshot

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import StrEnum
+from itertools import groupby
 from typing import Any
 
 from capsize.checker.cases.tracing import Case
@@ -115,11 +116,6 @@ class Script:
     """Whether the setup has changed the object, and has then returned it to its first state."""
 
     def __str__(self) -> str:
-        parts: list[tuple[str, int]] = []
-        for text in map(str, self.setup):
-            if parts and parts[-1][0] == text:
-                parts[-1] = text, parts[-1][1] + 1
-            else:
-                parts.append((text, 1))
+        parts = [(text, len(list(equal))) for text, equal in groupby(map(str, self.setup))]
         setup = [text if times == 1 else f"{times} × {text}" for text, times in parts]
         return "; ".join([*setup, str(self.action) if self.rival is None else f"{self.rival} against {self.action}"])

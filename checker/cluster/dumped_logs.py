@@ -30,10 +30,8 @@ def check_dumped_logs(logs: Mapping[str, Sequence[Entry]]) -> Verdict:
     if not held:
         return Verdict(NAME, {}, figures={"entries": 0})
     anomalies = [fell for node, entries in held.items() if (fell := _fell(node, entries)) is not None]
-    for (one, mine), (other, theirs) in itertools.combinations(held.items(), 2):
-        unlike = _unlike(one, mine, other, theirs)
-        if unlike is not None:
-            anomalies.append(unlike)
+    pairs = itertools.combinations(held.items(), 2)
+    anomalies += [unlike for one, other in pairs if (unlike := _unlike(*one, *other)) is not None]
     figures = {"logs": len(held), "entries": sum(len(entries) for entries in held.values())}
     return safety_verdict(NAME, anomalies, figures)
 

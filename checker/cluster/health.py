@@ -16,7 +16,6 @@ from typing import Any
 
 import numpy as np
 
-from capsize.checker.budget import Budget
 from capsize.checker.cluster.crashed import crashed_nodes, describe_end, lasting_ends
 from capsize.checker.cluster.probe_text import fact, in_a_sentence
 from capsize.checker.cluster.trouble import trouble_after_heal
@@ -61,9 +60,8 @@ class Health:
     reads: Collection[str] = ("read", "get")
     is_durable: bool = False
 
-    def check(self, history: History, budget: Budget) -> Verdict:
+    def check(self, history: History) -> Verdict:
         """Return the verdict on coverage, liveness and harness. Cost: linear in the length of the history."""
-        del budget
         timeline = Timeline.of(history)
         by_kind: dict[str, list[RecordedFault]] = {kind: [] for kind in self.kinds}
         for fault in timeline.faults.values():

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
+from itertools import pairwise
 from typing import NamedTuple
 
 from capsize.checker.invariants.invariant import Invariant, by_node, fresh
@@ -119,20 +120,15 @@ class Ordering(Invariant):
         base = state.base[0] if state.base is not None else None
         last = state.last[0] if state.last is not None else None
         chain = (("snapshot", base), ("applied", state.applied), ("commit", state.commit), ("last log", last))
-        lower: tuple[str, int] | None = None
-        for name, value in chain:
-            if value is None:
-                continue
-            if lower is not None:
-                self.checks += 1
-                if lower[1] > value:
-                    self.report(
-                        f"{event.node} had a higher {lower[0]} index ({lower[1]}) than {name} index ({value})",
-                        event,
-                        kind=DISORDER[lower[0]],
-                    )
-                    return
-            lower = (name, value)
+        for (lower, low), (higher, high) in pairwise((name, value) for name, value in chain if value is not None):
+            self.checks += 1
+            if low > high:
+                self.report(
+                    f"{event.node} had a higher {lower} index ({low}) than {higher} index ({high})",
+                    event,
+                    kind=DISORDER[lower],
+                )
+                return
 
 
 AGAIN = "request-applied-again"

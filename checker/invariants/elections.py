@@ -253,14 +253,11 @@ class VoteNotRefused(Invariant):
     def on_recv(self, event: TraceEvent, replica: Replica) -> None:
         message, state = event.msg, event.state
         own, term = state.last, message["term"]
-        granted = own is not None and "last" in message and term >= state.term
-        if granted and own is not None:
+        granted = False
+        if own is not None and "last" in message and term >= state.term:
             index, last_term = message["last"]
             free = term > state.term or (
-                term == state.term
-                and state.role == "F"
-                and state.vote in (None, message["from"])
-                and self.can_check(replica, VOTE_SHOWN)
+                state.role == "F" and state.vote in (None, message["from"]) and self.can_check(replica, VOTE_SHOWN)
             )
             granted = free and (last_term, index) >= (own[1], own[0])
         due = self.due.setdefault(event.node, {})

@@ -115,7 +115,7 @@ def infer_model(history: History) -> str | None:
         return AppendOnlyList.name if _appends_items(history) else KeyValue.name
     if name is None and words <= KeyValue.words | KeyValue.aliases:  # such as put and read
         return KeyValue.name
-    if name == "set" and words <= Counter.words and _answers_numbers(history, "read"):
+    if name == "set" and words <= Counter.words and int in map(type, history.answers("read")):
         return Counter.name
     tokens = [token_of(answer) for answer in history.answers("acquire")]
     if name == "mutex" and ("read" in words or any(token is not None for token in tokens)):
@@ -151,7 +151,3 @@ def _appends_items(history: History) -> bool:
     if answers and {*answers} <= {*items}:  # a map stores the first item as it is
         return False
     return "get" not in history.words or not all(isinstance(item, tuple) for item in items)
-
-
-def _answers_numbers(history: History, word: str) -> bool:
-    return any(type(answer) is int for answer in history.answers(word))

@@ -134,16 +134,24 @@ class Counter(Model[int]):
         return op.f == "read"
 
 
-class Queue(Container[tuple[Value, ...]]):
+class Ordered(Container[tuple[Value, ...]]):
+    """A container that keeps its elements in the order in which they came."""
+
+    def init(self) -> tuple[Value, ...]:
+        """Return no elements."""
+        return ()
+
+    def describe_state(self, state: tuple[Value, ...]) -> str:
+        """Return the elements, the oldest first."""
+        return plain(state)
+
+
+class Queue(Ordered):
     """First in, first out: `enqueue v`; `dequeue`, whose result is the oldest element, or None if the queue is empty;
     `read`, whose result lists all elements, the oldest first."""
 
     name: str = "queue"
     words: frozenset[str] = frozenset({"enqueue", "dequeue", "read"})
-
-    def init(self) -> tuple[Value, ...]:
-        """Return the empty queue."""
-        return ()
 
     def step(self, state: tuple[Value, ...], op: Operation) -> tuple[Value, ...] | Inconsistent:
         """Apply one operation to the queue."""
@@ -163,10 +171,6 @@ class Queue(Container[tuple[Value, ...]]):
     def observes(self, op: Operation) -> bool:
         """Return True for a read."""
         return op.f == "read"
-
-    def describe_state(self, state: tuple[Value, ...]) -> str:
-        """Return the elements, head first."""
-        return plain(state)
 
 
 Deliveries = tuple[frozenset[Hashable], frozenset[Hashable], int]
@@ -225,16 +229,12 @@ def as_delivered(model: Model[Any], operations: Iterable[Operation]) -> Model[An
     return model
 
 
-class AppendOnlyList(Container[tuple[Value, ...]]):
+class AppendOnlyList(Ordered):
     """`append v`; `read` or `get`, whose result is the whole list in order."""
 
     name: str = "list"
     words: frozenset[str] = frozenset({"append", "read"})
     aliases: frozenset[str] = frozenset({"get"})
-
-    def init(self) -> tuple[Value, ...]:
-        """Return the empty list."""
-        return ()
 
     def step(self, state: tuple[Value, ...], op: Operation) -> tuple[Value, ...] | Inconsistent:
         """Append, or compare the list that was read with the state."""
@@ -250,7 +250,3 @@ class AppendOnlyList(Container[tuple[Value, ...]]):
     def observes(self, op: Operation) -> bool:
         """Return True for read and get."""
         return op.f in ("read", "get")
-
-    def describe_state(self, state: tuple[Value, ...]) -> str:
-        """Return the items."""
-        return plain(state)

@@ -16,6 +16,7 @@ lists those that an operation without an answer can have created, because no oth
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import dataclass, field
 from typing import Any
 
 from capsize.checker.models.model import Inconsistent, Whole, answered
@@ -26,21 +27,14 @@ Entry = tuple[Any, int, int, int]
 SHOWN = 5
 
 
+@dataclass(frozen=True, slots=True)
 class Contents:
     """The store at one revision. `before` leads to all earlier revisions, which clients may read."""
 
-    __slots__ = ("before", "digest", "entries", "revision")
-
-    def __init__(
-        self, revision: int, entries: Mapping[str, Entry], before: Contents | None = None, digest: bytes = b""
-    ) -> None:
-        self.revision, self.entries, self.before, self.digest = revision, entries, before, digest
-
-    def __eq__(self, other: object) -> bool:
-        return isinstance(other, Contents) and self.digest == other.digest
-
-    def __hash__(self) -> int:
-        return hash(self.digest)
+    revision: int = field(compare=False)
+    entries: Mapping[str, Entry] = field(compare=False)
+    before: Contents | None = field(default=None, compare=False, repr=False)
+    digest: bytes = b""
 
     def at(self, revision: int) -> Contents | None:
         """Return the store at `revision`, or None if the store has not reached it."""

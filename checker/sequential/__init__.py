@@ -25,7 +25,7 @@ from capsize.checker.models import CasRegister, KeyValue, Model, Register
 from capsize.checker.sequential.accesses import OPERATIONS, Accesses, OutOfBudget, Steps
 from capsize.checker.sequential.explanation import cycle_anomaly, search_anomaly, unwritten_anomaly
 from capsize.checker.sequential.precedence import Precedence
-from capsize.checker.sequential.search import find_order
+from capsize.checker.sequential.search import find_dead_end
 from capsize.errors import UsageError
 from capsize.history.assembly.ordering import own_order
 from capsize.history.columns import History
@@ -54,14 +54,13 @@ def check_sequential(history: History, *, initial: Value = None, budget: Budget 
             f"({', '.join(sorted(OPERATIONS))}), but the "
             f"history has {', '.join(sorted(unknown))}"
         )
+    budget = budget or Budget()
     if history.sessions is None:
-        return _check(history, initial, budget or Budget())
-    verdict = _check(with_known_order(history), initial, budget or Budget())
+        return _check(history, initial, budget)
+    verdict = _check(with_known_order(history), initial, budget)
     if verdict.valid is False:
         return verdict
-    in_line_order = _check(
-        history.with_columns(process=history.sessions[history.columns.row]), initial, budget or Budget()
-    )
+    in_line_order = _check(history.with_columns(process=history.sessions[history.columns.row]), initial, budget)
     if in_line_order.valid is not False:
         return in_line_order
     reason = "the verdict depends on the order of a client's operations within one tick of the clock; log finer times"
@@ -136,13 +135,13 @@ def _decide(history: History, initial: Value, steps: Steps) -> tuple[str, Anomal
         return "precedence", cycle_anomaly(history, precedence, cycle)
     if _has_timely_order(accesses, steps, (steps.limit - steps.used) // 2, precedence.before):
         return "search", None
-    stuck = find_order(accesses, steps, precedence.before)
+    stuck = find_dead_end(accesses, steps, precedence.before)
     return "search", None if stuck is None else search_anomaly(history, accesses, steps)
 
 
 def _has_timely_order(accesses: Accesses, steps: Steps, limit: int, before: Mapping[int, Sequence[int]]) -> bool:
     """Return whether at most `limit` steps find an order whose writes keep to real time."""
     with suppress(OutOfBudget), steps.at_most(limit):
-        return find_order(accesses, steps, before, timely=True) is None
+        return find_dead_end(accesses, steps, before, timely=True) is None
     steps.take(0)  # it may have been the whole budget
     return False

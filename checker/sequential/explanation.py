@@ -12,7 +12,7 @@ from capsize.checker.explain.effects import asked
 from capsize.checker.models.model import plain, same
 from capsize.checker.sequential.accesses import NO, Access, Accesses, OutOfBudget, Steps
 from capsize.checker.sequential.precedence import INITIAL, Edge, Precedence
-from capsize.checker.sequential.search import find_order
+from capsize.checker.sequential.search import find_dead_end
 from capsize.history.columns import History
 from capsize.history.verdict import Anomaly
 
@@ -96,8 +96,8 @@ def search_anomaly(history: History, accesses: Accesses, steps: Steps) -> Anomal
                 f"p{history[rows[0]].process} {', then '.join(_describe_action(history, row) for row in rows)}."
             )
         with suppress(OutOfBudget):
-            stuck = find_order(few, Steps(SHRINKING_STEPS, steps.bytes), prune=False)
-            because += _dead_end(history, few, stuck.order) if stuck else []
+            stuck = find_dead_end(few, Steps(SHRINKING_STEPS, steps.bytes), prune=False)
+            because += [] if stuck is None else _dead_end(history, few, stuck)
     return _anomaly(history, because, (access.row for access in few.all), "search")
 
 
@@ -112,7 +112,7 @@ def _shrunk(accesses: Accesses, steps: Steps) -> list[Access]:
                 steps.take(len(kept))
                 start = max(0, end - size)
                 rest = _without(kept, start, end)
-                if len(rest) < len(kept) and find_order(Accesses(rest, accesses.initial), steps) is not None:
+                if len(rest) < len(kept) and find_dead_end(Accesses(rest, accesses.initial), steps) is not None:
                     kept = rest
                 end = start
             size = size // 2 or int(len(kept) < before)

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 
 from capsize.checker.sequential.accesses import NEVER, NO, Accesses, Steps
 
@@ -16,26 +15,19 @@ STATE_BYTES = 150
 """A remembered state takes this many bytes, and 8 for each process and key."""
 
 
-@dataclass(frozen=True, slots=True)
-class Stuck:
-    """No order exists. `order` is the longest beginning that the search found."""
-
-    order: tuple[int, ...]
-
-
-def find_order(
+def find_dead_end(
     accesses: Accesses,
     steps: Steps,
     before: Mapping[int, Sequence[int]] | None = None,
     *,
     prune: bool = True,
     timely: bool = False,
-) -> Stuck | None:
-    """Return None if an order exists. Raises OutOfBudget.
+) -> tuple[int, ...] | None:
+    """Return None if an order exists; else the longest beginning that the search found. Raises OutOfBudget.
 
     `before` has operations that must precede others. Without `prune`, the search goes on until an answer is wrong.
     With `timely`, no write precedes an operation that ended before its call, as in a system with one log of writes
-    whose reads may lag. Wrong choices then show soon, but `Stuck` proves nothing.
+    whose reads may lag. Wrong choices then show soon, but a dead end proves nothing.
     """
     return _Search(accesses, steps, before or {}, prune=prune, timely=timely).run()
 
@@ -58,7 +50,7 @@ class _Search:
         self.trail: list[tuple[int, int]] = []
         """For each operation that ran: its program, and the value of its key before."""
 
-    def run(self) -> Stuck | None:
+    def run(self) -> tuple[int, ...] | None:
         failed: set[tuple[int, ...]] = set()
         width = len(self.position) + len(self.memory)
         longest: tuple[int, ...] = ()
@@ -77,7 +69,7 @@ class _Search:
                 longest = self._order()
             stack.pop()
             if not stack:
-                return Stuck(longest)
+                return longest
             failed.add(self._state(width))
             self.steps.keep(len(failed) * (STATE_BYTES + 8 * width))
             self._undo(stack[-1][1])

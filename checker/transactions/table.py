@@ -163,14 +163,14 @@ def _refuse(parts: list[Any], rows: Ints) -> NoReturn:
     """Raise HistoryError for the first value that is no transaction, or the first second write of a value to a key."""
     written = set[Any]()
     for operations, row in zip(parts, rows.tolist(), strict=True):
-        for f, key, value in _micro_operations(operations, row):
+        if problem := _malformed(operations):
+            raise HistoryError(problem, where=f"operation {row}")
+        for f, key, value in operations:
             if f in READS:
                 continue
             if (write := (_same(key), _same(value))) in written:
-                raise HistoryError(
-                    f"{plain(value)} was written to {plain(key)} twice; expected values that are written once",
-                    where=f"operation {row}",
-                )
+                problem = f"{plain(value)} was written to {plain(key)} twice; expected values that are written once"
+                raise HistoryError(problem, where=f"operation {row}")
             written.add(write)
     raise AssertionError("these transactions are valid")
 
@@ -311,19 +311,16 @@ class _Reader:
         return [self.written.get((code, _same(element)), FOREIGN) for element in shown]
 
 
-def _micro_operations(operations: Value, row: int) -> Any:
-    """Return the checked micro-operations of a transaction: f, key and value of each."""
+def _malformed(operations: Value) -> str | None:
+    """Return why a value is not a list of micro-operations; None if it is one."""
     if not isinstance(operations, tuple):
-        raise HistoryError(
-            f"a transaction of {plain(operations)}; expected a list of micro-operations", where=f"operation {row}"
-        )
-    item: Any
+        return f"a transaction of {plain(operations)}; expected a list of micro-operations"
     for item in operations:
         if not (isinstance(item, tuple) and len(item) == 3 and isinstance(item[0], str)):
-            raise HistoryError(f"{plain(item)} in a transaction; expected [f, key, value]", where=f"operation {row}")
+            return f"{plain(item)} in a transaction; expected [f, key, value]"
         if item[0] not in _KINDS:
-            raise HistoryError(f"{item[0]!r} in a transaction; expected append, r or w", where=f"operation {row}")
-    return operations
+            return f"{item[0]!r} in a transaction; expected append, r or w"
+    return None
 
 
 def _all_same(values: Sequence[Any]) -> Sequence[Any]:

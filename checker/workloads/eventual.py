@@ -8,10 +8,10 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Hashable, Iterator
 
+from capsize.checker.checker import unreadable
 from capsize.checker.explain.anomalies.phrases import client
 from capsize.checker.linearizability.objects.sums import Sums
 from capsize.checker.models.model import kind_of, plain, typed
-from capsize.errors import HistoryError
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
 from capsize.history.verdict import Anomaly
@@ -93,7 +93,7 @@ def everything_is_counted(history: History) -> Iterator[Anomaly]:
             continue
         delta = _whole(op.value)
         if delta is None:
-            raise _unreadable(op, op.value, "a whole number")
+            raise unreadable(op, f"add has {plain(op.value)[:80]}; expected a whole number")
         if op.outcome == "ok":
             sure += delta
         else:
@@ -146,7 +146,7 @@ def _replica(op: Operation) -> str:
 def _elements(read: Operation) -> tuple[Value, ...]:
     """Return the elements that a read showed, () for nil. Raises HistoryError for a result that is not a list."""
     if read.result is not None and not isinstance(read.result, tuple):
-        raise _unreadable(read, read.result, "a list of elements")
+        raise unreadable(read, f"read has {plain(read.result)[:80]}; expected a list of elements")
     return read.result or ()
 
 
@@ -155,8 +155,3 @@ def _whole(value: Value) -> int | None:
     if not isinstance(value, int | float) or isinstance(value, bool) or value != value // 1:
         return None
     return int(value)
-
-
-def _unreadable(op: Operation, value: Value, expected: str) -> HistoryError:
-    problem = f"{op.f} has {plain(value)[:80]}; expected {expected}"
-    return HistoryError(problem, where=f"process {op.process}, {op.call_ns:,} ns")

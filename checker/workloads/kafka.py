@@ -12,6 +12,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from typing import Any
 
+from capsize.checker.checker import unreadable
 from capsize.checker.models.model import plain, same
 from capsize.errors import HistoryError
 from capsize.history.operation import Operation, Value
@@ -125,8 +126,8 @@ def _messages(op: Operation, shown: Any) -> Iterator[tuple[Value, tuple[tuple[in
 
 
 def _unreadable(op: Operation, part: Any) -> HistoryError:
-    return HistoryError(
+    return unreadable(
+        op,
         f"{plain(part)[:80]} in a {op.f}; expected [:send key message] answered by [:send key [offset message]], or "
         "[:poll] answered by [:poll {key [[offset message] …]}]",
-        where=f"process {op.process}, {op.call_ns:,} ns",
     )

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Any
 
+from capsize.checker.checker import unreadable
 from capsize.checker.models.model import plain
 from capsize.checker.workloads.kafka import logs_of, may_have_taken, written_in_parts
-from capsize.errors import HistoryError
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
 from capsize.history.verdict import Anomaly
@@ -119,16 +119,11 @@ def _pairs(op: Operation) -> tuple[tuple[Any, Value], ...]:
     if not isinstance(pairs, tuple) or any(
         not isinstance(pair, tuple) or len(pair) != 2 or type(pair[0]) is not int for pair in pairs
     ):
-        raise _unreadable(op, "[offset message] pairs")
+        raise unreadable(op, f"a {op.f} was answered {plain(op.result)[:80]}; expected [offset message] pairs")
     return pairs
 
 
 def _offset(send: Operation) -> int:
     if type(send.result) is not int:
-        raise _unreadable(send, "an offset")
+        raise unreadable(send, f"a send was answered {plain(send.result)[:80]}; expected an offset")
     return send.result
-
-
-def _unreadable(op: Operation, expected: str) -> HistoryError:
-    problem = f"a {op.f} was answered {plain(op.result)[:80]}; expected {expected}"
-    return HistoryError(problem, where=f"process {op.process}, {op.call_ns:,} ns")

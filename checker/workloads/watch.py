@@ -84,12 +84,12 @@ class _Log(Deliveries[Changes]):
             yield revision, dict(pairs)
 
     def text(self, event: Changes) -> str:
-        return _listed(event)
+        return ", ".join(f"key {key} is {'deleted' if value is None else value}" for key, value in event.items())
 
     def add_event(self, revision: int, changes: Changes, watch: Operation) -> Iterator[Anomaly]:
         writer: Operation | None = None
         for key, value in changes.items():
-            shown = f"Client {client(watch)} got revision {revision} at {until(watch)}: {_listed({key: value})}."
+            shown = f"Client {client(watch)} got revision {revision} at {until(watch)}: {self.text({key: value})}."
             if anomaly := self._never_written(key, value, shown, watch):
                 yield anomaly
                 return
@@ -98,9 +98,9 @@ class _Log(Deliveries[Changes]):
             yield Anomaly(
                 "fractured-read",
                 (
-                    f"Client {client(watch)} got revision {revision} at {until(watch)}: {_listed(changes)}.",
+                    f"Client {client(watch)} got revision {revision} at {until(watch)}: {self.text(changes)}.",
                     f"The whole write of {client(writer)}, called at {seconds(writer.call_ns)}, was: "
-                    f"{_listed(changes_of(writer))}.",
+                    f"{self.text(changes_of(writer))}.",
                 ),
                 (writer, watch),
             )
@@ -133,7 +133,7 @@ class _Log(Deliveries[Changes]):
                 yield Anomaly(
                     "duplicate-event",
                     (
-                        f"Client {client(writer)} wrote once, at {seconds(writer.call_ns)}: {_listed(changes)}.",
+                        f"Client {client(writer)} wrote once, at {seconds(writer.call_ns)}: {self.text(changes)}.",
                         f"That is revision {first_revision} for {client(first)}, but "
                         f"revision {revision} for {client(source)}.",
                     ),
@@ -150,7 +150,7 @@ class _Log(Deliveries[Changes]):
         for read in reads:
             key, value, at_revision = read.key, read.result, read.meta.get("at")
             assert isinstance(at_revision, int)
-            shown = f"Client {client(read)} read revision {at_revision} at {until(read)}: {_listed({key: value})}."
+            shown = f"Client {client(read)} read revision {at_revision} at {until(read)}: {self.text({key: value})}."
             if value is not None and (anomaly := self._never_written(key, value, shown, read)):
                 yield anomaly
                 continue
@@ -170,7 +170,7 @@ class _Log(Deliveries[Changes]):
                     (
                         shown,
                         f"Revision {before[-1]} had changed that, as {client(first)} learned at {until(first)}: "
-                        f"{_listed(changes)}.",
+                        f"{self.text(changes)}.",
                     ),
                     self.witness([changes] if value is None else [changes, {key: value}], first, read),
                 )
@@ -208,8 +208,3 @@ def changes_of(op: Operation) -> Changes:
         parts: Any = op.value
         return {key: value for f, key, value in parts if f == "w"}
     return {op.key: op.value}
-
-
-def _listed(changes: Changes) -> str:
-    parts = (f"key {key} is {'deleted' if value is None else value}" for key, value in changes.items())
-    return ", ".join(parts)

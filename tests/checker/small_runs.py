@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from capsize.checker.budget import Budget
 from capsize.checker.cluster.crashed import check_crashes
 from capsize.checker.cluster.health import Health
 from capsize.checker.cluster.readmission import check_readmission
@@ -27,7 +26,7 @@ def judged(words: Sequence[str]) -> Verdict:
     history = History.from_events(
         [event for number, word in enumerate(words) for event in _events(number, word, words)]
     )
-    health = Health(list(dict.fromkeys(kinds)), NODES).check(history, Budget())
+    health = Health(list(dict.fromkeys(kinds)), NODES).check(history)
     return merge("run", [health, check_crashes(history), check_readmission(history)])
 
 

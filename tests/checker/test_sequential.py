@@ -17,7 +17,7 @@ from capsize.checker.models import Inconsistent, KeyValue
 from capsize.checker.sequential import check_sequential
 from capsize.checker.sequential.accesses import Accesses, Steps
 from capsize.checker.sequential.precedence import Precedence
-from capsize.checker.sequential.search import find_order
+from capsize.checker.sequential.search import find_dead_end
 from capsize.cli import invoke
 from capsize.errors import UsageError
 from capsize.history.columns import History
@@ -93,7 +93,7 @@ def test_the_verdict_is_that_of_the_oracle_and_each_witness_is_impossible_alone(
         if precedence.saturate():  # each stage is right by itself, too
             assert not expected
         else:
-            assert (find_order(accesses, steps, precedence.before) is None) == expected
+            assert (find_dead_end(accesses, steps, precedence.before) is None) == expected
         seen.add(expected)
     assert seen >= {True, False, "cycle", "search", "dirty-read"}
 

@@ -10,7 +10,6 @@ from nemesis_lines import S, line
 from scenario_lines import history_of, in_order, numbered, request, scenario
 from stand_in_bug import original
 
-from capsize.checker.budget import Budget
 from capsize.checker.cluster.health import Health
 from capsize.config import RunConfig
 from capsize.finding.changed_scenarios import for_this_release
@@ -73,7 +72,7 @@ def run(tmp_path, *parts, anomaly=None, axes=None, sought="stale-read", **more):
     folder.mkdir()
     (folder / store.HISTORY).write_text("".join(json.dumps(each) + "\n" for each in in_order(SERVED, END, *parts)))
     (folder / store.RUN).write_text("{}")
-    health = Health([NAME]).check(history_of(SERVED, END, *parts), Budget())
+    health = Health([NAME]).check(history_of(SERVED, END, *parts))
     coverage = health.axes[Axis.COVERAGE]
     anomalies = () if anomaly is None else (anomaly,)
     verdict = Verdict("run", {Axis.SAFETY: OnAxis(not anomalies), Axis.COVERAGE: coverage, **(axes or {})}, anomalies)

@@ -9,7 +9,6 @@ import nemesis_lines
 import pytest
 from mentions import mentions, mentions_only
 
-from capsize.checker.budget import Budget
 from capsize.checker.cluster.crashed import check_crashes
 from capsize.checker.cluster.health import Health
 from capsize.diagnosis.caveat import describe_caveat
@@ -140,7 +139,7 @@ def test_a_crash_after_a_power_loss_names_the_files_that_were_cut() -> None:
 
 @pytest.mark.parametrize(("code", "harness"), [(1, True), (-9, False)])
 def test_a_server_that_crashes_at_its_restart_is_no_problem_of_the_harness(code: int, harness: bool) -> None:
-    assert Health().check(crash_at_restart(code), Budget()).axes[Axis.HARNESS].valid is harness
+    assert Health().check(crash_at_restart(code)).axes[Axis.HARNESS].valid is harness
 
 
 @pytest.mark.parametrize(("read_s", "first"), [(2, "stale-read"), (9, "crashed")])

@@ -7,7 +7,6 @@ from typing import Any
 import pytest
 from mentions import mentions, mentions_only
 
-from capsize.checker.budget import Budget
 from capsize.checker.cluster.health import Health, lack_of_evidence, longest_gap_s
 from capsize.checker.models import MODELS
 from capsize.history.cluster.unused_disks import unused_detail
@@ -57,7 +56,7 @@ DONE = [phase("done", 7)]
 
 def judged(*parts: list[Event], kinds: tuple[str, ...] = ("kill-leader",)) -> Verdict:
     events = [event for part in parts for event in part]
-    return Health(kinds, ["n1", "n2"]).check(History.from_events(events), Budget())
+    return Health(kinds, ["n1", "n2"]).check(History.from_events(events))
 
 
 def test_a_final_read_on_no_key_is_one_of_everything() -> None:
@@ -292,7 +291,7 @@ def test_health_says_nothing_about_safety() -> None:
 def test_the_rate_of_asking_is_that_of_the_load_alone() -> None:
     asked = [event for number in range(20) for event in op(1, "write", 0.2 * number, "ok", value=number)]
     events = [phase("load", 0), *asked, *FINAL, *DONE]
-    figures = Health((), ["n1", "n2"], rate=100.0).check(History.from_events(events), Budget()).figures
+    figures = Health((), ["n1", "n2"], rate=100.0).check(History.from_events(events)).figures
     assert figures["rate"] == {"wanted": 100.0, "asked": 5.3}  # 20 in 3.8 s; then others were waited for
     assert judged(asked).figures["rate"] == {"wanted": None, "asked": None}
 
@@ -495,6 +494,6 @@ def on_unused_disks(kind: str, **more: Any) -> list[Event]:
 )
 def test_only_a_server_that_promises_nothing_may_leave_its_disks_unused(lines, settings, expected):
     history = History.from_events([*LOAD, *lines, *FINAL, *DONE])
-    finding = Health([], ["n1", "n2"], **settings).check(history, Budget()).axes[Axis.COVERAGE]
+    finding = Health([], ["n1", "n2"], **settings).check(history).axes[Axis.COVERAGE]
     assert finding.valid == expected
     assert ("{data}" in "".join(finding.because)) is (expected == "unknown")

@@ -6,7 +6,6 @@ from typing import Any
 
 from mentions import mentions_only
 
-from capsize.checker.budget import Budget
 from capsize.checker.cluster.health import Health
 from capsize.checker.cluster.readmission import check_readmission
 from capsize.history.columns import History
@@ -57,7 +56,7 @@ def test_a_refused_member_is_no_mistake_of_capsize() -> None:
     done = ("phase", {"phase": "done"})
 
     def harness(*lines: tuple[str, dict[str, Any]]) -> object:
-        return Health(["remove-member"]).check(history(*lines), Budget()).axes[Axis.HARNESS].valid
+        return Health(["remove-member"]).check(history(*lines)).axes[Axis.HARNESS].valid
 
     assert harness(error, done) is False
     assert harness(error, ("member-refused", REFUSED), done) is True
@@ -67,7 +66,7 @@ def test_a_refusal_during_the_run_is_left_to_the_system_although_the_member_came
     detail = {"error": "not healed", "n3": "this member exists already"}
     error = {"id": 1, "targets": ["n3"], "phase": "error", "detail": detail, "refused": ["n3"]}
     lines = history(("remove-member", error), ("phase", {"phase": "done"}))
-    axes = Health(["remove-member"]).check(lines, Budget()).axes
+    axes = Health(["remove-member"]).check(lines).axes
     assert (axes[Axis.HARNESS].valid, axes[Axis.COVERAGE].valid) == (True, "unknown")
     assert any("n3" in reason and "exists already" in reason for reason in axes[Axis.COVERAGE].because)
 

@@ -21,7 +21,6 @@ from service_events import (
     writes,
 )
 
-from capsize.checker.budget import Budget
 from capsize.checker.cluster.health import Health
 from capsize.checker.liveness.duty import Duty
 from capsize.checker.liveness.progress import check_progress
@@ -253,7 +252,7 @@ def test_a_cluster_that_answers_no_final_read_must_have_had_its_limit(
         events += line("phase", at_s, phase=phase)
     events += [event | {"final": True} for event in reads(NODES, int(recovery_s), int(2 * recovery_s), "no leader")]
     history = History.from_events(sorted(events, key=lambda event: event["time_ns"]))
-    assert Health(nodes=NODES).check(history, Budget()).axes[Axis.LIVENESS].valid == valid
+    assert Health(nodes=NODES).check(history).axes[Axis.LIVENESS].valid == valid
 
 
 def test_keys_for_which_no_time_was_left_are_unknown() -> None:

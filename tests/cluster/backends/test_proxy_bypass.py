@@ -8,7 +8,6 @@ import gossiping_server
 import pytest
 
 from capsize.adapter import Command, System
-from capsize.checker.budget import Budget
 from capsize.checker.cluster.health import Health
 from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.backends.local import LocalBackend
@@ -73,7 +72,7 @@ def health_after(system, *faults, warnings=None):
         nemesis.stop()
     finally:
         backend.destroy()
-    return Health([fault.word for fault in faults]).check(History.from_events(events), Budget())
+    return Health([fault.word for fault in faults]).check(History.from_events(events))
 
 
 def test_cuts_do_not_land_if_servers_learn_the_real_addresses_of_their_peers():

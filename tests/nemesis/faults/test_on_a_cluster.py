@@ -439,7 +439,7 @@ def test_a_container_that_is_removed_by_hand_during_a_partition_is_told_and_the_
         assert not two.blocked_from(one)
         assert not one.blocked_from(two)
         history = load_history(tmp_path / "history.jsonl")
-        verdict = Health(["partition"]).check(history, None)  # type: ignore[arg-type]
+        verdict = Health(["partition"]).check(history)
         assert verdict.axes["harness"].valid is False
         assert "n3" in " ".join(verdict.axes["harness"].because)
     finally:
