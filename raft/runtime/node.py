@@ -103,9 +103,7 @@ class Node:
         """Serve until the end; return the reason, None for a signal. Raises OSError if the node cannot listen."""
         loop = asyncio.get_running_loop()
         self._ended = loop.create_future()
-        server = await loop.create_server(
-            lambda: FrameProtocol(self._on_frame, self.confirmations.lost), *self.config.listen
-        )
+        server = await loop.create_server(lambda: FrameProtocol(self._on_frame, self._on_lost), *self.config.listen)
         for number in (signal.SIGTERM, signal.SIGINT):
             loop.add_signal_handler(number, self._end, None)
         self.disk = DiskThread(self.storage, lambda event: self._from_disk(loop, event))
@@ -306,6 +304,9 @@ class Node:
     def status(self) -> dict[str, Any]:
         """Return the answer to a request for the status."""
         return self.core.status() | {"boot": self.recovered.boot}
+
+    def _on_lost(self, connection: FrameProtocol) -> None:
+        self.confirmations.lost(connection)
 
     def _ask(self, connection: FrameProtocol, frame: Frame) -> str:
         self._requests += 1
