@@ -94,11 +94,15 @@ def figure_of(results: Sequence[ScenarioResult]) -> dict[str, Any]:
     tried = [each for each in unreached if each.unplayed in (None, Unplayed.ENDED)]
     return {
         "reached": reached,
-        "not_reached": {each.name: each.reason or describe_lack(each.lacks) for each in tried},
+        "not_reached": {each.name: each.reason or _describe_end(each) for each in tried},
         "left": [each.name for each in unreached if each.unplayed == Unplayed.NO_TIME],
         "impossible": {each.name: each.reason for each in unreached if each.unplayed == Unplayed.IMPOSSIBLE},
         "results": [each.to_json() for each in results],
     }
+
+
+def _describe_end(result: ScenarioResult) -> str:
+    return describe_lack(result.lacks) if result.lacks else "it did not come to its end"
 
 
 def describe_lack(lacks: Sequence[str]) -> str:
