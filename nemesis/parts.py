@@ -42,6 +42,7 @@ PARTS: Mapping[str, Mapping[str, PartValue]] = {
     "away": {
         "cut": PartValue("was cut off", ("partition",)),
         "deaf": PartValue("could send but not receive", ("partition", "one-way")),
+        "mute": PartValue("could receive but not send", ("partition", "one-way")),
         "open-change": PartValue("was cut off with an open change of members", ("partition", "remove-member")),
         "killed": PartValue("was killed", ("kill",)),
         "removed": PartValue("was removed from the members", ("remove-member",)),
@@ -80,7 +81,7 @@ PARTS: Mapping[str, Mapping[str, PartValue]] = {
 }
 """In the order of a name. The first value of each part is its simplest."""
 
-CUT_OFF = ("cut", "open-change")
+CUT_OFF = ("cut", "mute", "open-change")
 """The last entries of a leader that is away in one of these ways are overwritten."""
 STAYS_IN_STEP = ("slow-sync", "slow-apply", "late")
 """A node that is away in one of these ways still gets every entry, only later."""

@@ -25,7 +25,7 @@ class Uncaught:
     """A mutant that no test of a default run is known to catch from outside."""
 
     mutant: str
-    why: str = "No test catches it yet."
+    why: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,7 +59,6 @@ def rule_of(test_name: str, anomaly: str | None) -> Rule | None:
     return min(rules_of(test_name), key=lambda rule: (rule.area == "reads") != (anomaly == "stale-read"), default=None)
 
 
-LATE_MESSAGE = "No test catches it yet: one message must arrive a whole election late."
 BY_OPERATOR = "It needs an operator's step, which no default run takes."
 TRANSACTIONS = "It needs a workload with transactions."
 
@@ -72,7 +71,10 @@ RULES: tuple[Rule, ...] = (
         ("election:rivals",),
         (
             Caught("vote.twice", "election:rivals"),
-            Uncaught("vote.candidate_also_votes"),
+            Uncaught(
+                "vote.candidate_also_votes",
+                "Nothing outside shows harm: the candidate gives up, as in some sound servers.",
+            ),
             Uncaught(
                 "vote.cleared_on_stepdown",
                 "Nothing outside shows it: the entries of that term already stop a second vote.",
@@ -85,11 +87,14 @@ RULES: tuple[Rule, ...] = (
         "elections",
         "A candidate counts each voter once, and only its vote in the current term.",
         "§5.2; thesis §9.6",
-        (),
+        ("election:split",),
         (
-            Uncaught("vote.accept_stale_response", LATE_MESSAGE),
+            Uncaught(
+                "vote.accept_stale_response",
+                "No test catches it: a candidate must win a pre-vote while a vote for it is held back.",
+            ),
             Uncaught("vote.count_duplicates", "Nothing outside shows it: TCP delivers no message twice."),
-            Uncaught("vote.prevote_counts", LATE_MESSAGE),
+            Caught("vote.prevote_counts", "election:split"),
         ),
     ),
     Rule(
@@ -114,10 +119,10 @@ RULES: tuple[Rule, ...] = (
         "elections",
         "A node adopts any newer term that it sees, and rejects requests of older terms.",
         "§5.1",
-        ("election:higher-term",),
+        ("election:higher-term", "leader/mute/commands/few/plain/answers"),
         (
             Caught("term.no_stepdown", "election:higher-term"),
-            Uncaught("term.accept_stale_ae", LATE_MESSAGE),
+            Caught("term.accept_stale_ae", "leader/mute/commands/few/plain/answers"),
         ),
     ),
     Rule(
@@ -147,9 +152,9 @@ RULES: tuple[Rule, ...] = (
         "replication",
         "Only the elected leader of a term creates entries of that term.",
         "§5.3",
-        (),
+        ("leader/paused/commands/few/plain/leads",),
         (
-            Uncaught("leader.append_after_stepdown"),
+            Caught("leader.append_after_stepdown", "leader/paused/commands/few/plain/leads"),
             Caught("disk.same_term_rewrite", "restart:power"),
         ),
     ),
@@ -158,13 +163,14 @@ RULES: tuple[Rule, ...] = (
         "replication",
         "A follower accepts entries only if it has the leader's entry before them.",
         "§5.3",
-        ("old-leader:cut-off", "leader/cut/commands/hundreds/plain/leads"),
+        ("old-leader:cut-off", "leader/cut/commands/hundreds/plain/leads", "lost-tail:snapshot"),
         (
             Caught("log.no_prev_check", "election:longer-log"),
-            Uncaught("log.prev0_blind_append", LATE_MESSAGE),
             Uncaught(
-                "snap.boundary_ae", "No test catches it yet: a conflict must lie exactly at the index of the snapshot."
+                "log.prev0_blind_append",
+                "No test catches it: the first entries of the cluster must arrive again after a snapshot.",
             ),
+            Caught("snap.boundary_ae", "lost-tail:snapshot"),
         ),
     ),
     Rule(
@@ -187,7 +193,7 @@ RULES: tuple[Rule, ...] = (
         ("second-term:acknowledged",),
         (
             Caught("log.acks_not_reset", "second-term:acknowledged"),
-            Uncaught("log.stale_ack", LATE_MESSAGE),
+            Caught("log.stale_ack", "second-term:acknowledged"),
             Caught("log.ack_own_last_index", "lost-tail"),
         ),
     ),
@@ -300,10 +306,10 @@ RULES: tuple[Rule, ...] = (
         "persistence",
         "A restarted node finds all entries that it had stored, and applies each of them once.",
         "thesis §3.8",
-        ("restart",),
+        ("restart", "restart:alone"),
         (
             Caught("apply.leader_only", "restart"),
-            Uncaught("apply.twice_after_restart", "Registers hide it; `restart` catches it with `--workload append`."),
+            Caught("apply.twice_after_restart", "restart:alone"),
             Caught("recover.append_after_torn_tail", "restart:power"),
             Uncaught("recover.crc_truncate_middle", "It needs damage to synced data, which no default run does."),
             Uncaught("upgrade.old_records_lose_client", BY_OPERATOR),
@@ -429,7 +435,7 @@ RULES: tuple[Rule, ...] = (
             Caught("read.leader_local", "old-leader:paused"),
             Caught("read.quorum_minus_one", "old-leader:paused"),
             Caught("read.lease_no_margin", "old-leader:paused"),
-            Uncaught("read.index_reuse_round"),
+            Caught("read.index_reuse_round", "leader/late/commands/few/plain/answers"),
         ),
     ),
     Rule(
@@ -483,7 +489,7 @@ RULES: tuple[Rule, ...] = (
         "A follower that forwards commands passes each on once, and goes on with the next leader.",
         "thesis §6.2",
         ("forwarding-follower",),
-        (Uncaught("stall.forwarding_ends", "No test catches it reliably: the term must change at one moment."),),
+        (Caught("stall.forwarding_ends", "forwarding-follower"),),
     ),
     Rule(
         "exactly-once",

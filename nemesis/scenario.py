@@ -46,7 +46,7 @@ class Scenario(Momentary):
     plays: ClassVar[int] = 1
     """How often a run plays it, each time with another seed: more than once if it depends on a race."""
     workload: ClassVar[str | None] = None
-    """The only workload that has its commands, such as "large"."""
+    """The workload in which it shows most, such as "large". A run chooses that one if the server has it."""
     about: ClassVar[str] = "follower"
     """The target that describes its nodes. A step can name the node that becomes this follower or leader."""
     parts: ClassVar[Combination | None] = None
@@ -245,6 +245,14 @@ SCENARIOS: Mapping[str, type[Scenario]] = dict(
             about="leader",
         ),
         _scenario(
+            "lost-tail:snapshot",
+            "Let a snapshot end among a node's uncommitted entries",
+            "partition",
+            hooks=("status", "snapshot"),
+            snapshots=False,
+            about="leader",
+        ),
+        _scenario(
             "join",
             "Let an empty node start for the first time while there is no leader, and join by a snapshot",
             *JOINING,
@@ -356,8 +364,9 @@ SCENARIOS: Mapping[str, type[Scenario]] = dict(
         ),
         _scenario(
             "election:split",
-            "Kill the leader while messages are slow, so that the vote is split",
+            "Let timeouts coincide while messages are slow, so that the vote is split",
             "kill",
+            "partition",
             "shape",
             takes_quorum=True,
             about="leader",
@@ -423,9 +432,18 @@ SCENARIOS: Mapping[str, type[Scenario]] = dict(
         _scenario(
             "large-snapshot", "Let a follower need a snapshot of 5 MB", "partition", snapshots=True, workload="large"
         ),
-        _scenario("restart:alone", "Start a node that finds no leader for a while", "partition", "kill"),
+        _scenario(
+            "restart:alone",
+            "Start a node that finds no leader for a while",
+            "partition",
+            "kill",
+            snapshots=False,
+            workload="append",
+        ),
         _generated("leader/stuck-disk/commands/few/plain/votes"),
         _generated("follower/paused/snapshot/few/plain/votes"),
+        _generated("leader/mute/commands/few/plain/answers"),
+        _generated("leader/paused/commands/few/plain/leads"),
         _generated("leader/late/commands/few/plain/answers"),
         _generated("leader/cut/commands/hundreds/plain/leads"),
         _generated("follower/slow-sync/commands/few/plain/answers"),

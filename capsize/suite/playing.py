@@ -30,7 +30,7 @@ from capsize.run.output.progress_listener import ProgressListener, RunProgress
 from capsize.run.plan.planner import ClusterFactory, create_cluster
 from capsize.run.runner import Finished, run
 from capsize.suite.listing import PlannedTest
-from capsize.suite.workload_check import find_unusable
+from capsize.suite.workload_check import describe, find_unusable
 from capsize.text.formatting import count
 from capsize.text.progress_lines import SharedLine, WarningLine
 
@@ -97,9 +97,9 @@ class PlayTest:
         listener = self.listener if self.is_verbose else lines
         if test.usual_workload is not None:
             usual = replace(test.config, workload=test.usual_workload)
-            for name, reason in find_unusable(usual, [test.config.workload], self.open_backend).items():
-                why = f"needs the workload {name}: {reason}"
-                return Played(Result.SKIPPED, why, seconds=time.monotonic() - began_s)
+            for line in describe(find_unusable(usual, [test.config.workload], self.open_backend)):
+                lines.kept.append(line)
+                test = replace(test, config=usual)
         try:
             finished = run(
                 test.config, self.root, test.setup, argv=self.argv, listener=listener, open_backend=self.open_backend

@@ -83,6 +83,10 @@ class Lanes:
                     self._idle[node].append(lane)
                 self._wake_next(node)
 
+    def count_idle(self, node: str) -> int:
+        """Return how many clients of the node wait for a request."""
+        return len(self._idle[node])
+
     def disconnect(self) -> None:
         """Close the idle clients, as after a restart. New ones connect when they are needed."""
         with self._lock:

@@ -1,4 +1,4 @@
-"""Starts the reusable client programs of a load before the run's clock does.
+"""Starts reusable client programs before they are needed: for a load, before the run's clock starts.
 
 Ten JVMs that start together can occupy a small machine for longer than the cluster may go without a write.
 """
@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import contextlib
 import logging
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from functools import partial
 from itertools import islice
 
@@ -32,21 +32,28 @@ def needs_load(plan: RunPlan) -> bool:
 
 
 def warm_up_programs(plan: RunPlan, cluster: Cluster) -> None:
-    """Leave a running program in the system's pool for each client of the load, if its programs can be reused."""
-    try:
-        with contextlib.ExitStack() as in_use:  # until all run, or the next client would take the same program
-            _start(_pooled_clients(plan, cluster, in_use), cluster)
-    except Exception:  # a client may raise anything; the load tries again, and records the error
-        log.debug("not all client programs could be started before the load", exc_info=True)
-
-
-def _pooled_clients(plan: RunPlan, cluster: Cluster, in_use: contextlib.ExitStack) -> Iterator[Client]:
+    """Start a program for each client of the load."""
     nodes = [node.name for node in cluster.client_nodes]
     settings = client_settings(plan.workload, nodes, plan.config.timeout_s, plan.system.election_s)
     if not needs_load(plan):  # a scenario starts further programs when it needs them
         settings = [(node, plan.scenario_timeout_s) for node in nodes]
+    start_programs(cluster, settings)
+
+
+def start_programs(cluster: Cluster, settings: Iterable[tuple[str, float]]) -> None:
+    """Leave a running program in the system's pool for each node and timeout, if its programs can be reused."""
+    try:
+        with contextlib.ExitStack() as in_use:  # until all run, or the next client would take the same program
+            _start(_pooled_clients(cluster, settings, in_use), cluster)
+    except Exception:  # a client may raise anything; its first request tries again, and records the error
+        log.debug("not all client programs could be started early", exc_info=True)
+
+
+def _pooled_clients(
+    cluster: Cluster, settings: Iterable[tuple[str, float]], in_use: contextlib.ExitStack
+) -> Iterator[Client]:
     for node, timeout_s in settings:
-        client = plan.system.client(cluster.node(node), READY_PROCESS)
+        client = cluster.system.client(cluster.node(node), READY_PROCESS)
         if not client.reuses_program:
             BoundedClient(client, timeout_s).close()  # its constructor may have connected
             return

@@ -67,7 +67,7 @@ def explain_wrong_workload(kind: type[Scenario], config: RunConfig, workload: Wo
 
     Without objects, most scenarios use the requests of the workload's own clients.
     """
-    wanted = {value.workload for value in kind.parts.values} if kind.parts is not None else set[str]()
+    wanted = {value.workload for value in kind.parts.values} if kind.parts is not None else {kind.workload}
     if "class" in wanted and not (isinstance(workload, SpecWorkload) and has_objects(workload)):
         return "needs a Spec class with a model"
     if "large" in wanted and not isinstance(workload, LargeRegisters):

@@ -28,6 +28,7 @@ from capsize.nemesis.scenario import Scenario
 from capsize.nemesis.targeting import Record
 from capsize.nemesis.trigger import Failpoint, RecordedPoint
 from capsize.run.clients.load import Load
+from capsize.run.clients.warm_up import start_programs
 from capsize.run.cluster_run import ClusterRun
 from capsize.run.plan.scenarios import name_in
 from capsize.run.plan.setup import Setup, Traits
@@ -387,6 +388,12 @@ class Session(ClusterControl):
         """
         __tracebackhide__ = True
         return self.requests.new_objects(count, large=large)
+
+    def start_clients(self, node: Nodes, count: int) -> None:
+        """Start the client programs for this many open requests to a node, so that `submit` does not wait for them."""
+        if (node := self.node(node)) in self.serving_nodes:
+            lacking = count - self.sender.clients.count_idle(node.name)
+            start_programs(self.run.cluster, [(node.name, self.run.plan.scenario_timeout_s)] * lacking)
 
     def fill_log(self, entries: int) -> int:
         """Send about `entries` commands to objects of their own, which the next `examine` reads; return how many."""

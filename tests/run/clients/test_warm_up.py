@@ -33,6 +33,7 @@ def warm_up(make_client):
     cluster = SimpleNamespace(
         client_nodes=[SimpleNamespace(name="n1"), SimpleNamespace(name="n2")],
         node=lambda name: name,
+        system=system,
         probe_requests=SimpleNamespace(query=lambda: Invocation("read", "spare")),
     )
     plan = SimpleNamespace(

@@ -35,6 +35,7 @@ FUNCTIONS: Mapping[str, Callable[[Session], object]] = {
     "old-leader:paused": leaders.paused_leader,
     "forwarding-follower": leaders.forwarding_follower,
     "lost-tail": tails.lost_tail,
+    "lost-tail:snapshot": tails.snapshot_within_tail,
     "lost-tail:figure-8": tails.figure_8,
     "broken-transfer": snapshots.broken_transfer,
     "snapshot-crash": crashes.crash_in_own_snapshot,

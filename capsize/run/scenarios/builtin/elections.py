@@ -47,9 +47,20 @@ def _minority_with(session: Session, node: Node) -> list[Node]:
 
 
 @contextlib.contextmanager
-def _paused(session: Session, node: Node) -> Generator[None, None, None]:
-    """Let the requests for a node's vote pile up during the block, if it may be paused."""
-    with session.nemesis("pause-process", on=node) if session.can("pause-process") else contextlib.nullcontext():
+def _paused(session: Session, nodes: Node | list[Node]) -> Generator[None, None, None]:
+    """Let messages pile up and timeouts pass during the block, if nodes may be paused."""
+    with session.nemesis("pause-process", on=nodes) if session.can("pause-process") else contextlib.nullcontext():
+        yield
+
+
+@contextlib.contextmanager
+def _timed_out_together(session: Session, nodes: list[Node], share: float) -> Generator[None, None, None]:
+    """Let the timeouts of these nodes pass at once. In the block, their messages take this share of an election."""
+    election_s = session.election_s()
+    with contextlib.ExitStack() as slow:
+        with _paused(session, nodes):
+            slow.enter_context(session.delay(nodes, 1000 * election_s * share))
+            session.sleep(2 * election_s if session.can("pause-process") else 0.0)
         yield
 
 
@@ -130,11 +141,12 @@ def longer_log(session: Session) -> None:
     objects, election_s = session.objects().fill(), session.election_s()
     old = session.subject_leader()
     stale, old_term = _minority_with(session, old), _term(session, old)
+    session.start_clients(old, tail := session.rng.randint(8, 12))
     with contextlib.ExitStack() as cuts:
         with contextlib.ExitStack() as isolation:
             isolation.enter_context(session.cut(stale))
             for _ in range(max(1, 8 // len(objects))):
-                objects[: session.rng.randint(8, 12)].submit(old)
+                objects[:tail].submit(old)
             new = session.leader(without=stale)
             session.require(objects[-1:].add(new), f"no command succeeded under {new.name}")
             long, short, term = _last_index(session, old), _last_index(session, new), _term(session, new)
@@ -215,16 +227,19 @@ def _outvote(session: Session, objects: Objects, election_s: float, share: float
 
 
 def split_vote(session: Session) -> None:
-    """The leader dies while messages are slow, so that two nodes stand in one term and neither wins."""
+    """All voters stand at once while messages are slow. Then only a bare majority does, so that no node wins."""
     objects, election_s = session.objects(3).fill(), session.election_s()
     share = SLOW_SHARE * session.rng.uniform(1, 1.5)
+    with _timed_out_together(session, session.voters(), share):
+        if leaders := session.until(partial(_leaders_of_one_term, session), 4 * share * election_s):  # two round trips
+            with session.cut(leaders[0], leaders[1:]):
+                _write_through_each(session, objects, leaders)
     for _ in range(ROUNDS):
         old = session.subject_leader()
         away, old_term = _minority_with(session, old), _term(session, old)
         rest = session.others(away)  # a bare majority, so each candidate needs the vote of the other
-        with contextlib.ExitStack() as down:
-            with session.delay(rest, 1000 * election_s * share):
-                down.enter_context(session.nemesis("kill", on=away))
+        with session.nemesis("kill", on=away):
+            with _timed_out_together(session, rest, share):
                 outcome = session.until(partial(_outcome, session, rest, old_term), SLOW_ELECTIONS * election_s)
             rivals, term = outcome or ([], None)
             if rivals:
@@ -237,6 +252,18 @@ def split_vote(session: Session) -> None:
                 return
         share *= 1.25 if outcome else 0.5
     session.require(False, f"no vote was split in {ROUNDS} elections")
+
+
+def _leaders_of_one_term(session: Session) -> list[Node] | None:
+    """Return the nodes that claim to lead, if several do so in one term."""
+    terms = {each: status.term for each in session.voters() if (status := session.status(each)).role == "leader"}
+    return list(terms) if len(set(terms.values())) < len(terms) else None
+
+
+def _write_through_each(session: Session, objects: Objects, leaders: list[Node]) -> None:
+    """Let clients confirm what `status` says: if all of these nodes lead, their states will differ."""
+    for write in [session.beside(partial(objects.add, each)) for each in leaders]:
+        session.until(write.done, session.election_s())
 
 
 def _outcome(session: Session, nodes: list[Node], after: int | None) -> tuple[list[Node], int | None] | None:
@@ -277,9 +304,7 @@ def rival_candidates(session: Session) -> None:
             leaders, term = contest or ([], None)
             event = f"was asked by two candidates{f' of term {term}' if term else ''}"
             session.reached(voter, event, saw={voter.name: {"term": term}})
-            writes = [session.beside(partial(objects.add, each)) for each in leaders]
-            for write in writes:
-                session.until(write.done, election_s)
+            _write_through_each(session, objects, leaders)
         session.caught_up()
         objects.examine()
         return

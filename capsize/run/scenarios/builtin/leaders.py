@@ -62,6 +62,7 @@ def deaf_leader(session: Session) -> None:
     """
     objects = session.objects().fill()
     old = session.subject_leader()
+    session.start_clients(old, 6)
     with session.cut(old, shape="deaf"):
         answers = objects[:6].submit(old)
         session.sleep(REPLICATION_S)
@@ -108,13 +109,15 @@ def _replace_while_paused(session: Session, fault: str, objects: Objects) -> Non
 def forwarding_follower(session: Session) -> None:
     """Let a follower forward commands, and drop the replies that say that they committed.
 
-    A second round of commands gets its replies only after a long time.
+    A second round of commands gets its replies only after a long time. During a third one, the leader is replaced.
     """
     objects, election_s = session.objects().fill(), session.election_s()
     node, leader = session.follower(), session.leader()
     outcomes = {answer.result().outcome for answer in objects[:4].submit(node)}
     if outcomes == {"fail"} or ("ok" not in outcomes and not objects[:4].change(node)):
         raise Refused("followers do not forward commands, so there is nothing to lose")
+    for via in (node, leader, node):  # the liveness check then expects followers to serve
+        objects[:1].add(via)
     with session.nemesis.healing(session.nemesis.begin("lose-replies", on=node, times=1)) as lost:
         objects[:6].submit(node)
         session.sleep(REPLICATION_S / 3)
@@ -133,5 +136,11 @@ def forwarding_follower(session: Session) -> None:
         raise Refused(f"commands succeeded while {node.name} heard nothing, so its clients go to the leader themselves")
     session.require(committed is not False, f"no command that {node.name} forwarded committed")
     session.reached(node, "lost the replies to the commands that it had forwarded")
+    session.caught_up(node)
+    with session.cut(leader := session.leader(), shape="mute"):
+        objects[10:].submit(node)
+        session.leader(without=leader)
+    if session.leader() is node:
+        session.lead(leader)
     session.caught_up(node)  # until it hears from the leader again, it may refuse every request
     objects.examine(node)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+from collections.abc import Generator
 
 from capsize.cluster.node import Node
 from capsize.run.scenarios.session import Session
@@ -49,31 +50,47 @@ def half_of_the_voters(session: Session) -> None:
 def stale_acknowledgements(session: Session) -> None:
     """A node leads again after the entries that a follower had acknowledged to it were overwritten by fewer.
 
-    Its next entries then have indexes that this follower has once acknowledged, but they reach no majority.
+    Its next entries then have indexes that this follower has once acknowledged, but they reach no majority. In the
+    first try, its last acknowledgements also arrive only now.
     """
     objects = session.objects(4).fill()
     leader = session.subject_leader()
     others = session.rng.sample(session.others(leader), len(session.voters()) - 1)
     size = (len(session.voters()) - 1) // 2 - 1
     earlier, later = [leader, *others[:size]], [leader, *others[size : 2 * size]]
+    session.start_clients(leader, tail := session.rng.randint(12, 16))
     before = session.status(leader).last_index
-    with session.cut(earlier):
-        session.objects(session.rng.randint(16, 24)).submit(leader)
-        acknowledged = _await_entries(session, earlier, before)
-        session.leader(without=earlier)
-    session.caught_up()
-    session.lead(leader)
-    session.caught_up()
-    before = session.status(leader).last_index
-    with session.cut(later):
-        objects.submit(leader)
-        end = _await_entries(session, later, before)
-        session.require(not end or not acknowledged or end <= acknowledged, "the log had outgrown its old end")
-        indexes = f" up to {acknowledged}; its new ones end at {end}" if end and acknowledged else ""
-        event = f"led again, after {earlier[1].name} had acknowledged entries that were then overwritten{indexes}"
-        session.reached(leader, event, saw={leader.name: {"last_index": end}})
-        objects.query(session.leader(without=later))
+    follower, is_late = earlier[1], session.tries == 1 and session.can("one-way") and session.can("transfer-leader")
+    with contextlib.ExitStack() as held:
+        with session.cut(earlier):
+            session.objects(tail).submit(leader)
+            if is_late:
+                session.sleep(REPLICATION_S / 2)
+                held.enter_context(session.cut(follower, leader, shape="mute"))
+            acknowledged = _await_entries(session, earlier, before)
+            session.leader(without=earlier)
+        session.caught_up()
+        session.lead(leader)
+        session.caught_up(session.others(follower))
+        before = session.status(leader).last_index
+        with _cut_but_hearing(session, later, follower) if is_late else session.cut(later):
+            objects.submit(leader)
+            session.sleep(REPLICATION_S / 2)
+            held.close()
+            end = _await_entries(session, later, before)
+            session.require(not end or not acknowledged or end <= acknowledged, "the log had outgrown its old end")
+            indexes = f" up to {acknowledged}; its new ones end at {end}" if end and acknowledged else ""
+            event = f"led again, after {follower.name} had acknowledged entries that were then overwritten{indexes}"
+            session.reached(leader, event, saw={leader.name: {"last_index": end}})
+            objects.query(session.leader(without=later))
     objects.examine()
+
+
+@contextlib.contextmanager
+def _cut_but_hearing(session: Session, nodes: list[Node], heard: Node) -> Generator[None, None, None]:
+    """Cut nodes off, but let the messages of one other node still reach them."""
+    with session.cut(heard, nodes, shape="deaf"), session.cut(nodes, session.others(nodes, heard)):
+        yield
 
 
 def lower_commit(session: Session) -> None:

@@ -5,10 +5,13 @@ from __future__ import annotations
 import contextlib
 
 from capsize.cluster.node import Node
+from capsize.errors import Refused
+from capsize.run.scenarios.objects import Objects
 from capsize.run.scenarios.session import Session
 
 APPEND_S = 0.1
 """Enough for a leader to append what its clients have sent."""
+SNAPSHOT_S = 1.0
 ROUND_S = 0.12
 """The delay of the messages to a follower: enough to cut a link while one of them is on its way."""
 
@@ -20,10 +23,11 @@ def lost_tail(session: Session) -> None:
     """
     objects = session.objects().fill()
     node = session.subject_leader()
+    session.start_clients(node, tail := session.rng.randint(8, 12))
     with session.cut(node):
         watch = session.watch(node)
         for _ in range(max(1, 8 // len(objects))):
-            objects[: session.rng.randint(8, 12)].submit(node)
+            objects[:tail].submit(node)
         session.sleep(APPEND_S)
         new = session.leader(without=node)
         session.require(watch.appended() is not False, f"{node.name} appended nothing while it was cut off")
@@ -49,9 +53,39 @@ def lost_tail(session: Session) -> None:
             saw = {node.name: {"last_index": tail_end}, new.name: {"last_index": end}}
             session.reached(node, f"{event}; then it restarted, and voted", saw=saw)
             objects.query(session.elected(node, without=away))
-    session.lead(node)
-    objects.query(node)
-    session.examine(new, objects)  # an unanswered command may take effect late, but then on every node
+    _compare(session, node, new, objects)
+
+
+def _compare(session: Session, old: Node, new: Node, objects: Objects) -> None:
+    """Let both nodes lead and answer: an unanswered command may take effect late, but then on every node."""
+    session.lead(old)
+    objects.query(old)
+    session.examine(new, objects)
+
+
+def snapshot_within_tail(session: Session) -> None:
+    """A new leader's snapshot ends with its first entry. The old leader has another entry there, and more after it."""
+    objects, old = session.objects(6).fill(), session.subject_leader()
+    session.start_clients(old, 4)
+    common = session.status(old).last_index
+    with session.cut(old):
+        objects[:4].submit(old)
+        new = session.leader(without=old)
+        session.caught_up(session.others(old))
+        session.snapshot(new, verify=False)
+        session.until(lambda: (session.status(new).base_index or 0) > (common or 0), SNAPSHOT_S)
+        base, tail_end = session.status(new).base_index, session.status(old).last_index
+        if base is None or tail_end is None or common is None:
+            session.lacks("base_index" if base is None else "last_index")
+        elif base <= common:
+            raise Refused(f"{new.name} did not discard its log up to its first entry")
+        else:
+            session.require(base <= tail_end, f"{old.name} appended too little while it was cut off")
+        session.require(objects[4:].add(new), f"no command succeeded under {new.name}")
+        event = f"had entries that never committed where the snapshot of {new.name} ended"
+        session.reached(old, event, saw={old.name: {"last_index": tail_end}}, base_index=base)
+    session.caught_up(old)
+    _compare(session, old, new, objects)
 
 
 def figure_8(session: Session) -> None:
@@ -63,6 +97,7 @@ def figure_8(session: Session) -> None:
     first = session.subject_leader()
     heir = session.rng.choice(session.others(first))
     voters, away = session.sides(heir)
+    session.start_clients(first, len(objects))
     with session.delay(voters, ROUND_S * 1000), contextlib.ExitStack() as cuts:
         if away[1:]:
             cuts.enter_context(session.cut(away[1:]))

@@ -8,12 +8,14 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Callable, Generator, Mapping
 from contextlib import AbstractContextManager
+from functools import partial
 
 from capsize.errors import Refused
 from capsize.run.scenarios.generated.stage import Stage
 
 APPEND_S = 0.15
 """Enough for a leader to append and send what its clients have sent, and too short for an election."""
+QUERY_S = 0.03
 TAIL = {"one": (1, 1), "few": (2, 5), "large": (2, 5), "hundreds": (40, 60)}
 """By size, the fewest and the most commands that wait at a leader. Each needs a client of its own."""
 LATE_ELECTIONS = (1.2, 0.6, 0.3, 0.15)
@@ -25,14 +27,16 @@ STATE_SYNC_S = 0.3
 """How long a server may take to sync its state after a command."""
 
 
-def _tail_length(stage: Stage) -> int:
-    return len(stage.objects) if stage.is_tail_longer else stage.session.rng.randint(*TAIL[stage.parts.size])
+def prepare_tail(stage: Stage) -> None:
+    """Choose the objects for the last commands of a leader, and start their clients."""
+    session = stage.session
+    count = len(stage.objects) if stage.is_tail_longer else session.rng.randint(*TAIL[stage.parts.size])
+    stage.tail = stage.objects[:count] if count <= len(stage.objects) else session.objects(count)
+    session.start_clients(stage.node, count)
 
 
 def _send_tail(stage: Stage) -> None:
-    if stage.was_leader:
-        count = _tail_length(stage)
-        stage.tail = stage.objects[:count] if count <= len(stage.objects) else stage.session.objects(count)
+    if stage.tail is not None:
         stage.commands = stage.tail.submit(stage.node)
         stage.session.sleep(APPEND_S)
 
@@ -89,9 +93,16 @@ def deaf(stage: Stage) -> Generator[None, None, None]:
 
 
 @contextlib.contextmanager
+def mute(stage: Stage) -> Generator[None, None, None]:
+    """What it sends arrives when it returns: a leader's entries then belong to an old term."""
+    with stage.session.cut(stage.node, shape="mute"), _with_appended_tail(stage):
+        yield
+
+
+@contextlib.contextmanager
 def killed(stage: Stage) -> Generator[None, None, None]:
-    if stage.was_leader:
-        stage.commands = stage.objects[: _tail_length(stage)].submit(stage.node)
+    if stage.tail is not None:
+        stage.commands = stage.tail.submit(stage.node)
     with stage.session.nemesis("kill", on=stage.node):
         yield
 
@@ -176,6 +187,8 @@ def late(stage: Stage) -> Generator[None, None, None]:
         with session.delay(node, 1000 * elections * session.election_s()):
             if session.status(node).role == "leader":
                 _send_tail(stage)
+                session.beside(partial(stage.objects[:1].query, node))  # the replies that confirm it come late, too
+                session.sleep(QUERY_S)
                 with session.cut(node, shape="mute"):
                     yield
                 return
@@ -187,6 +200,7 @@ def late(stage: Stage) -> Generator[None, None, None]:
 AWAY: Mapping[str, Callable[[Stage], AbstractContextManager[None]]] = {
     "cut": cut,
     "deaf": deaf,
+    "mute": mute,
     "open-change": open_change,
     "killed": killed,
     "removed": removed,

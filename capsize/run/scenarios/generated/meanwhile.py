@@ -13,7 +13,7 @@ HUNDREDS = 200
 def _send(stage: Stage, change: Callable[[], int]) -> None:
     """Send as many commands as the size says, and require that some succeed. The objects get the last ones."""
     if stage.parts.size == "hundreds":
-        stage.session.fill_log(HUNDREDS)
+        stage.session.fill_log(HUNDREDS // stage.session.tries)  # a snapshot may have spoiled the first try
     stage.session.require(change(), f"no command succeeded while {stage.node.name} was away")
 
 

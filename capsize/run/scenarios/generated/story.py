@@ -11,7 +11,7 @@ from functools import partial
 
 from capsize.errors import Refused
 from capsize.nemesis.parts import CUT_OFF, PARTS, STAYS_IN_STEP, Combination
-from capsize.run.scenarios.generated.away import AWAY
+from capsize.run.scenarios.generated.away import AWAY, prepare_tail
 from capsize.run.scenarios.generated.meanwhile import MEANWHILE
 from capsize.run.scenarios.generated.stage import Stage
 from capsize.run.scenarios.generated.then import THEN
@@ -78,6 +78,8 @@ def _play_parts(session: Session, parts: Combination, point: str | None, unfinis
     stage = Stage(session, parts, node, objects, was_leader=session.leader() is node)
     if stage.was_leader and (parts.meanwhile, parts.size) == ("commands", "few") and parts.away not in STAYS_IN_STEP:
         stage.is_tail_longer = session.rng.choice((False, True))
+    if stage.was_leader and parts.away not in ("removed", "slow-sync", "slow-apply"):
+        prepare_tail(stage)
     voters, watch = session.voters(), session.watch(node)
     with contextlib.ExitStack() as returning:
         with AWAY[parts.away](stage):
