@@ -146,11 +146,7 @@ class Election(Membership):
 
     def reply_vote(self, message: RequestVote, granted: bool) -> None:
         """Reply to a candidate."""
-
-        def reply() -> None:
-            self.send(VoteReply(*self.header(message.frm), granted))
-
-        self.after_vote(reply)
+        self.after_vote(lambda: self.send(VoteReply(*self.header(message.frm), granted)))
 
     def after_vote(self, action: Callable[[], None]) -> None:
         """Run `action` once the vote is durable: a server updates its storage before it replies (Figure 2)."""

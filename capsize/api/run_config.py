@@ -83,14 +83,21 @@ def config_of_options(options: Mapping[str, object]) -> RunConfig:
     return run_config(**given)
 
 
+def _is_number(value: object) -> bool:
+    return isinstance(value, int | float) and not isinstance(value, bool)
+
+
+def _is_names(value: object) -> bool:
+    return isinstance(value, Sequence) and all(isinstance(name, str) for name in value)
+
+
 def _convert(keyword: str, value: Any, annotation: str) -> object:
     """Return `value` as the command line's parser would give it for a field with this annotation."""
     if keyword in ("system", "workload") and isinstance(value, type):
         return name_of(value, keyword=keyword)
     if keyword == "faults" and isinstance(value, list | tuple):
         value = [name_of(fault, keyword=keyword) if callable(fault) else fault for fault in value]
-    is_number = isinstance(value, int | float) and not isinstance(value, bool)
-    is_names = isinstance(value, Sequence) and all(isinstance(name, str) for name in value)
+    is_number, is_names = _is_number(value), _is_names(value)
     if annotation == "tuple[str, ...]" and is_names:
         return fault_list(value)
     if annotation == "Mapping[str, str]" and (is_names or isinstance(value, Mapping)):

@@ -88,11 +88,15 @@ summary = click.option(
 )
 
 
+def _split_names(_context: click.Context, _option: click.Parameter, texts: tuple[str, ...]) -> tuple[str, ...]:
+    return name_list(texts)
+
+
 ignore = click.option(
     "--ignore",
     multiple=True,
     metavar="FINDING",
-    callback=lambda _context, _option, texts: name_list(texts),
+    callback=_split_names,
     help="Do not fail for this anomaly, finding or known bug; repeatable.",
 )
 as_json = click.option("--json", "as_json", is_flag=True, help="Print the result as JSON.")

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any, TypeVar, cast
 
 from ..registry import Registry
 from ..runtime.recovery import Recovery
@@ -63,4 +63,4 @@ def mutant(
 def with_mutants(clean: type[C], names: Sequence[str]) -> type[C]:
     """Return a class of the reference Raft with these mutants; the class itself if none of them is in it."""
     overrides = [item.override for item in find(names) if issubclass(item.override, clean)]
-    return type(f"Mutated{clean.__name__}", tuple(overrides), {}) if overrides else clean
+    return cast("type[C]", type(f"Mutated{clean.__name__}", tuple(overrides), {})) if overrides else clean

@@ -70,7 +70,7 @@ FORMS: Mapping[str, tuple[str, Callable[[Any], object]]] = {
     "tuple[int, int]": ("[low, high] in milliseconds", lambda value: _has_types(value, int, int)),
     "tuple[str, ...]": ("an array of names", lambda value: type(value) is list and set(map(type, value)) <= {str}),
     "Address": ("[host, port]", lambda value: _has_types(value, str, int) and 0 <= value[1] < 65536),
-    "Mapping[str, Address]": ("an object of name: [host, port]", lambda value: isinstance(value, dict) and value),
+    "Mapping[str, Address]": ("an object of name: [host, port]", lambda value: type(value) is dict and value != {}),
 }
 """By the annotation of a field: what the file must have there, and the test for it."""
 

@@ -8,10 +8,15 @@ from __future__ import annotations
 import asyncio
 import random
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from typing import Protocol
 
-if TYPE_CHECKING:
-    from .transport import Links
+
+class Sender(Protocol):
+    """Sends messages to other servers."""
+
+    def send(self, peer: str, frame: bytes) -> bool:
+        """Send a packed message; return False if it certainly does not leave."""
+        ...
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,7 +32,7 @@ class NetworkConditions:
 class RoughLinks:
     """Sends through unreliable links. `send` returns True for a lost message, too, as on a real network."""
 
-    def __init__(self, links: Links, conditions: NetworkConditions, rng: random.Random) -> None:
+    def __init__(self, links: Sender, conditions: NetworkConditions, rng: random.Random) -> None:
         self._links = links
         self._conditions = conditions
         self._rng = rng

@@ -40,7 +40,7 @@ from ..state_machine import StateMachine
 from .config import Config
 from .disk import DiskThread
 from .frames import BadFrame, Frame, FrameProtocol, frame_text, pack_frame
-from .network_conditions import RoughLinks
+from .network_conditions import RoughLinks, Sender
 from .recovery import Backup, Recovery
 from .trace_lines import LineTracer
 from .transport import Confirmations, Link, Links
@@ -85,7 +85,7 @@ class Node:
         )
         self.recovered = recovered
         self.links = Links(config.node, config.peers, with_quirks(Link, config.quirks))
-        self._way = RoughLinks(self.links, config.weather, random.Random()) if config.weather else self.links
+        self._way: Sender = RoughLinks(self.links, config.weather, random.Random()) if config.weather else self.links
         self.confirmations = Confirmations()
         self._clients: dict[str, tuple[FrameProtocol, Any]] = {}
         self._requests = 0

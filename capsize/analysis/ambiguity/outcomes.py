@@ -65,7 +65,7 @@ def question_on_refusals(log: CheckedLog) -> str | None:
     """Ask about errors like `false` and `ErrVersion`, if the valid log is invalid when they are certain answers."""
     history, outcome = log.history, log.history.columns.outcome
     for meaning, operations, may_be_answer in (
-        ("nothing", history.has_f(DENIED_LOOKUPS) & (outcome == INFO), lambda word: plain(word) in DENIALS),
+        ("nothing", history.has_f(DENIED_LOOKUPS) & (outcome == INFO), _is_denial),
         ("false", history.has_f(["cas"]) & (outcome != OK), CONDITIONS.search),
         ("fail", history.has_f(["write", "put", "cas", "delete"]) & (outcome == INFO), CONDITIONS.search),
     ):
@@ -97,6 +97,10 @@ def question_on_marks(log: CheckedLog, names: Sequence[str]) -> str | None:
 def without_marks(history: History, names: Sequence[str]) -> History:
     """Return the history in which all operations are unknown whose outcome one of these fields may deny."""
     return as_unknown(history, [row for name in names for _, rows in _marked(history, name) for row in rows])
+
+
+def _is_denial(word: str) -> bool:
+    return plain(word) in DENIALS
 
 
 def _errors(history: History, rows: Sequence[int]) -> Iterator[tuple[int, str]]:

@@ -171,7 +171,7 @@ class Liveness:
         if leader is None:
             self.checks[Check.CATCH_UP] = no_leader or Obstacle.NODE_OUT
             return
-        index = self.applied_index if self.applied_index(leader) else lambda node: node.commit or 0
+        index = self.applied_index if self.applied_index(leader) else _commit_index
         goal = index(leader)
         self.checks[Check.CATCH_UP] = None if goal else Obstacle.NO_INDEX
 
@@ -336,3 +336,7 @@ class Liveness:
 
 def _names(nodes: Sequence[SimulatedNode]) -> tuple[str, ...]:
     return tuple(node.name for node in sorted(nodes, key=lambda node: node.number))
+
+
+def _commit_index(node: SimulatedNode) -> int:
+    return node.commit or 0
