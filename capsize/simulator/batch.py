@@ -48,7 +48,8 @@ class SideBySide:
         answered: list[Callable[[Answer], Event]] = []
         while True:
             while len(active) < width and (start := next(left, None)) is not None:
-                run = self._begin(start)
+                self._handle += MAX_NODES
+                run = start(self._handle)
                 steps = run.events()
                 active.append((start, run))
                 events.append(next(steps))
@@ -89,10 +90,6 @@ class SideBySide:
             if self._handle:
                 self.reopen()
             yield from self.execute([start])
-
-    def _begin(self, start: Start) -> Run:
-        self._handle += MAX_NODES
-        return start(self._handle)
 
     def reopen(self) -> None:
         """Start the core anew."""

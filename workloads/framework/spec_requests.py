@@ -316,13 +316,10 @@ class SpecRequests(Workload):
         """Return the operations that an object must not get now."""
         return self.skipped_operations
 
-    def _is_kept(self, target: ServerObject) -> bool:
-        """Return whether an object stays in the load although it has had enough requests."""
-        return self.kept_keys is not None and target.key in self.kept_keys.keys
-
     def _is_worn(self, target: ServerObject) -> bool:
         if not target.is_lasting:
-            return target.unknown >= MAX_UNKNOWN or (target.answers >= self.ops_per_key and not self._is_kept(target))
+            is_kept = self.kept_keys is not None and target.key in self.kept_keys.keys
+            return target.unknown >= MAX_UNKNOWN or (target.answers >= self.ops_per_key and not is_kept)
         if self.definition.one_state or not self.definition.has_model:
             return False
         return target.commands >= LASTING_COMMANDS or target.unknown >= LASTING_UNKNOWN

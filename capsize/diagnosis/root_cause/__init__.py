@@ -182,15 +182,12 @@ def _by_violation(verdict: Verdict) -> list[tuple[tuple[str, Violation], list[in
     def first(item: tuple[tuple[str, Violation], list[int]]) -> tuple[float, float, int]:
         (name, _), indices = item
         # One event can violate two invariants; the one that can cause the other comes first.
-        others = [other for (other, _), theirs in groups.items() if _same_event(anomalies, indices[0], theirs[0])]
+        when = _when(anomalies[indices[0]])
+        others = [other for (other, _), theirs in groups.items() if _when(anomalies[theirs[0]]) == when]
         causes = sum(can_cause(other, name, by_clients=False) for other in others if other != name)
-        return (*_when(anomalies[indices[0]]), causes)
+        return (*when, causes)
 
     return sorted(groups.items(), key=first)
-
-
-def _same_event(anomalies: Sequence[Anomaly], one: int, other: int) -> bool:
-    return one != other and _when(anomalies[one]) == _when(anomalies[other])
 
 
 def _when(anomaly: Anomaly) -> tuple[float, float]:

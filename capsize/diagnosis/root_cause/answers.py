@@ -168,7 +168,8 @@ def _by_role(group: Sequence[Wrong], what: str, *, lost: bool) -> str:
     if not lost and all(wrong.through for wrong in group) and one_term:
         asked = joined(sorted({wrong.through for wrong in group}))
         with_old = ("with old values" if several else "with an old value") if first.anomaly.name == "stale-read" else ""
-        return f"{asked} forwarded {what} to {first.node}, {_role(first)}, which answered{with_old and f' {with_old}'}."
+        role = f"{ROLES[first.role]} of term {first.term}"
+        return f"{asked} forwarded {what} to {first.node}, {role}, which answered{with_old and f' {with_old}'}."
     if all(wrong.role == "F" and wrong.anomaly.name == "stale-read" for wrong in group):
         role = "followers, with old values" if len(nodes) > 1 else "a follower, with old values"
         return f"{joined(nodes)} answered {what} as {role if several else 'a follower, with an old value'}."
@@ -176,10 +177,6 @@ def _by_role(group: Sequence[Wrong], what: str, *, lost: bool) -> str:
         were = "it was not leader" if len(nodes) == 1 else "they were not leaders"
         return f"{joined(nodes)} answered {what} with {'old values' if several else 'an old value'} although {were}."
     return ""
-
-
-def _role(wrong: Wrong) -> str:
-    return f"{ROLES[wrong.role]} of term {wrong.term}"
 
 
 def _kinds_answered(figures: Mapping[str, Any]) -> int:

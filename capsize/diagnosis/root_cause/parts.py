@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
-from string import ascii_uppercase
 from typing import NamedTuple
 
 from capsize.checker.cluster.self_reports import texts_in
@@ -69,11 +68,6 @@ def with_short_keys(sentence: str, anomalies: Iterable[Anomaly]) -> str:
             if len(text := plain(key)) > LONGEST_KEY:
                 sentence = sentence.replace(text, short_key(key))
     return _ENDLESS.sub(lambda match: short_key(match[0]), sentence)
-
-
-def hash_names(anomaly: Anomaly) -> dict[str, str]:
-    """Return the letter that stands for each hash in the anomaly's summary."""
-    return dict(zip(facts_of(anomaly).hashes, ascii_uppercase, strict=False))
 
 
 def plain_reasons(anomaly: Anomaly) -> tuple[str, ...]:

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from string import ascii_uppercase
 
-from capsize.diagnosis.root_cause.parts import hash_names
 from capsize.diagnosis.traces.apply import OF_DATA
 from capsize.diagnosis.traces.circumstances import command_of, is_replayed
 from capsize.diagnosis.traces.event_text import entries_text, index_of, state_text, went_back
 from capsize.diagnosis.traces.step import FailureStep, step_of
 from capsize.history.json_object import JsonObject
-from capsize.history.verdict import Anomaly
+from capsize.history.verdict import Anomaly, facts_of
 from capsize.text.formatting import duration, visible
 from capsize.trace.events import ROLES, STARTS, TraceEvent
 from capsize.trace.nearby_events import NEAR_NS, SAME_INSTANT, SECOND_NS, Trail
@@ -26,7 +26,8 @@ OF_ROUNDS = frozenset({"unsafe-read", "lease-broken"})
 
 def violation_steps(anomaly: Anomaly, events: Sequence[TraceEvent], trail: Trail) -> Iterator[FailureStep]:
     """Yield the steps for these events of an anomaly, in no order."""
-    name, letters = anomaly.name, hash_names(anomaly)
+    name = anomaly.name
+    letters = dict(zip(facts_of(anomaly).hashes, ascii_uppercase, strict=False))  # as the summary calls them
     violation = events[0 if name in SEEN_LATER else -1]
     context = _leading_to(violation, name, events[0], trail)
     for event in (*events, *context):

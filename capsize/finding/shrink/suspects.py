@@ -39,7 +39,8 @@ class Suspects:
             for earlier in kinds:
                 prior = 1.0 if earlier == trigger else 1 / len(kinds)
                 self._weights[frozenset({trigger, earlier})] += prior * self._likelihood(trigger, earlier)
-        self.kinds = sorted(kinds, key=self._weight_of_kind, reverse=True)
+        weights = {kind: sum(weight for both, weight in self._weights.items() if kind in both) for kind in kinds}
+        self.kinds = sorted(kinds, key=weights.__getitem__, reverse=True)
         """The kinds that struck before a failure, the most suspect first."""
 
     def _likelihood(self, trigger: str, earlier: str) -> float:
@@ -52,9 +53,6 @@ class Suspects:
                 failures += bool(strikes)
                 likelihood *= sum(_nearness(strike, outcome) for strike in strikes) or UNEXPLAINED
         return likelihood / ((chances + 1) * math.comb(chances, failures))  # averaged over the unknown chance
-
-    def _weight_of_kind(self, kind: str) -> float:
-        return sum(weight for kinds, weight in self._weights.items() if kind in kinds)
 
     def sets(self) -> list[tuple[str, ...]]:
         """Return all sets of up to `MAX_KINDS` kinds, the most promising for a loop first."""
