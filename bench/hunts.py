@@ -97,7 +97,7 @@ def end_hunt(hunt: subprocess.Popen[bytes]) -> dict[str, Any]:
 def chosen_bugs(bug_set: str, only: str | None) -> Iterator[tuple[str, str]]:
     """Yield servers and the named bugs.
 
-    Without names, these are all bugs of the second set, or those of the first that three default runs missed.
+    Without names, these are all bugs of a later set, or those of the first that three default runs missed.
     """
     for server in SERVERS:
         names = [bug["name"] for bug in planted_bugs(server, bug_set)]
@@ -208,7 +208,7 @@ def main() -> int:
     parser.add_argument("--seeds", type=int, default=2, help="sound: how many hunts for each server")
     parser.add_argument("--backend")
     parser.add_argument("--whole", action="store_true", help="do not end a hunt at its first finding")
-    parser.add_argument("--set", choices=("first", "second"), default="first", help="planted: which set of bugs")
+    parser.add_argument("--set", choices=("first", "second", "third"), default="first", help="planted: which bugs")
     parser.add_argument("--only", metavar="NAMES", help="with commas; planted: bugs, `none` or `all`; sound: servers")
     asked = parser.parse_args()
     return parts[asked.part](asked, asked.store.absolute())
