@@ -74,6 +74,8 @@ def _play_parts(session: Session, parts: Combination, point: str | None, unfinis
     if parts.away in ("late", "slow-sync", "stuck-disk"):
         session.election_s()  # this may need an election, which must not come later
     objects = session.objects(OBJECTS if point is None else OBJECTS_PER_POINT, large=parts.size == "large").fill()
+    if parts.snapshots is False and session.tries > 1:  # so that none is due soon
+        session.snapshot(session.voters(), verify=False)
     node = WHO[parts.who](session)
     stage = Stage(session, parts, node, objects, was_leader=session.leader() is node)
     if stage.was_leader and (parts.meanwhile, parts.size) == ("commands", "few") and parts.away not in STAYS_IN_STEP:
