@@ -344,10 +344,11 @@ RULES: tuple[Rule, ...] = (
         "members",
         "A snapshot holds the configuration as of its last index, and a node that loads it uses that one.",
         "§7",
-        ("members:snapshot", "join"),
+        ("members:snapshot", "members:installed", "join"),
         (
             Caught("member.snapshot_uncommitted", "members:snapshot"),
             Caught("member.snapshot_ignored", "join"),
+            Caught("member.installed_not_saved", "members:installed"),
         ),
     ),
     Rule(
@@ -371,8 +372,7 @@ RULES: tuple[Rule, ...] = (
             Caught("quorum.counts_nonvoters", "join:learner"),
             Uncaught(
                 "member.no_catch_up",
-                "It only makes a stall likelier, and sound servers add a voter at once if they are told to. "
-                "The simulator shows it.",
+                "It only makes a stall likelier, and sound servers add a voter at once if they are told to.",
             ),
         ),
     ),

@@ -292,6 +292,15 @@ SCENARIOS: Mapping[str, type[Scenario]] = dict(
             about="leader",
         ),
         _scenario(
+            "members:installed",
+            "Let a node learn of a removal from a snapshot, take one of its own, and restart",
+            "partition",
+            "remove-member",
+            "kill",
+            nodes=MIN_VOTERS + 1,
+            snapshots=True,
+        ),
+        _scenario(
             "members:new-leader",
             "Ask a leader of four voters for a change before it has committed an entry",
             "partition",

@@ -113,3 +113,24 @@ class MemberSnapshotIgnored(Core):
         before = self.configuration
         super().load_snapshot(snapshot)
         self.configurations.restart_from(self.configurations.index, before)
+
+
+@mutant(
+    "member.installed_not_saved",
+    "a follower uses the configuration of an installed snapshot, but saves the previous one in its own snapshots",
+    "I18",
+    bites_with="--faults members:installed",
+    needs_scenario=True,
+)
+class MemberInstalledNotSaved(Core):
+    installed: Configuration | None = None
+    previous: Configuration
+
+    def load_snapshot(self, snapshot: Snapshot) -> None:
+        self.previous, is_running = self.configuration, self.applied_index > 0
+        super().load_snapshot(snapshot)
+        self.installed = self.configuration if is_running else None
+
+    def snapshot_configuration(self) -> Configuration:
+        applied = super().snapshot_configuration()
+        return self.previous if applied == self.installed else applied

@@ -65,6 +65,7 @@ def test_only_these_mutants_are_spared_the_simulator_and_a_golden_trial() -> Non
         "snap.write_error_ignored",
         "upgrade.old_records_lose_client",
         "member.removed_never_stands",
+        "member.installed_not_saved",
         "force.drops_log",
         "restore.skips_source",
     }

@@ -58,6 +58,7 @@ FUNCTIONS: Mapping[str, Callable[[Session], object]] = {
     "join:learner": members.learner,
     "members:overwritten": members.overwritten_change,
     "members:snapshot": members.snapshot_during_change,
+    "members:installed": members.installed_change,
     "members:new-leader": members.change_by_new_leader,
     "members:leader-leaves": members.leader_leaves,
     "members:leader-restarts": members.leader_leaves_and_restarts,

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import contextlib
+from collections.abc import Generator
 
 from capsize.cluster.node import Node
 from capsize.errors import Refused
+from capsize.run.scenarios.control import NoLeader
 from capsize.run.scenarios.manual_nemesis import NotLanded
 from capsize.run.scenarios.node_watch import NodeWatch
 from capsize.run.scenarios.objects import Objects
@@ -145,6 +147,29 @@ def snapshot_during_change(session: Session) -> None:
     session.examine(old, objects)
 
 
+def installed_change(session: Session) -> None:
+    """A voter learns of a removal only from a snapshot. Its own next snapshot must hold all that it has received."""
+    objects, node = session.objects(OBJECTS).fill(), session.follower()
+    removed = session.others(node, session.leader())[-1]
+    with session.cut(node):
+        session.remove_member(removed)
+        objects.change()
+        session.leave_behind(node)
+        watch = session.watch(node, status=False)
+    session.caught_up(node)
+    how = "a snapshot" if session.received_snapshot(watch) else "catching up"
+    objects[:1].add()
+    session.caught_up(node)
+    session.snapshot(node)
+    session.restart(node, wait=True)
+    _reached(session, node, f"learned of the removal of {removed.name} by {how}, and restarted from its own snapshot")
+    _compare_members(session, node, session.others(node)[0], "after its restart from its own snapshot")
+    session.examine(node, objects)
+    with session.cut(removed), _expecting_leader(session, f"{node.name} and a bare majority of the voters"):
+        session.lead(node, election=True)  # the hook `members` may not show the list that Raft counts by
+    session.add_member(removed)
+
+
 def _overwrite(session: Session, old: Node, nodes: list[Node], watch: NodeWatch) -> None:
     """Close the changes. The old leader must get entries in place of its own, for a snapshot would repair it."""
     session.add_member(nodes)
@@ -217,19 +242,21 @@ def leader_leaves_and_restarts(session: Session) -> None:
             session.lacks("last_index")  # some servers answer nothing before they know a leader
         session.require(watch.appended() is not False, f"the restart of {old.name} lost its last entry")
         _reached(session, old, "alone had the entry of its own removal, and restarted")
-    try:
+    with _expecting_leader(session, " and ".join(each.name for each in session.voters())):
         session.leader()
-    except NotLanded:  # the liveness check cannot know the majority while a change is open
-        session.sleep(0)  # raises if the run is ending
-        voters = session.voters()
-        session.require(all(session.status(each).role for each in voters), "a voter does not answer")
-        session.expect(
-            False,
-            f"{' and '.join(each.name for each in voters)} run and are connected, but elect no leader",
-            in_time=True,
-        )
     session.add_member(old)
     session.examine(session.leader(), objects)
+
+
+@contextlib.contextmanager
+def _expecting_leader(session: Session, who: str) -> Generator[None, None, None]:
+    """Fail if the block finds no leader. The liveness check does not know the majority while a node is removed."""
+    try:
+        yield
+    except NoLeader:
+        session.sleep(0)  # raises if the run is ending
+        session.require(all(session.status(each).role for each in session.voters()), "a voter does not answer")
+        session.expect(False, f"{who} ran and were connected, but elected no leader", in_time=True)
 
 
 def _reduce_voters(session: Session, count: int) -> Node:
