@@ -31,14 +31,18 @@ def campaign_of(base: RunConfig) -> list[RunConfig]:
     return matrix(base, systems=[base.system], workloads=[base.workload], faults=[(DEFAULT,)], runs=runs)
 
 
-def make_run(config: RunConfig, name: str, store: Path, python: str = sys.executable) -> dict[str, Any]:
+def make_run(
+    config: RunConfig, name: str, store: Path, python: str = sys.executable, tests: Iterable[str] = ()
+) -> dict[str, Any]:
     """Make a run with the capsize that `python` has installed, and return what a benchmark records of it."""
-    answer = run_command(config, name, store, python)
+    answer = run_command(config, name, store, python, tests)
     return record_of(config, answer["valid"], {anomaly["name"] for anomaly in answer["anomalies"]})
 
 
-def run_command(config: RunConfig, name: str, store: Path, python: str = sys.executable) -> dict[str, Any]:
-    """Return the answer of `capsize run --json`. Raises NoVerdict."""
+def run_command(
+    config: RunConfig, name: str, store: Path, python: str = sys.executable, tests: Iterable[str] = ()
+) -> dict[str, Any]:
+    """Return the answer of `capsize run --json`; with `tests`, of only these. Raises NoVerdict."""
     flags = {
         "system": config.system,
         "backend": config.backend,
@@ -55,6 +59,7 @@ def run_command(config: RunConfig, name: str, store: Path, python: str = sys.exe
     argv += [f"--opt={key}={value}" for key, value in config.options.items()]
     argv += [f"--nodes={config.nodes}"] if config.nodes != RunConfig(seed=0).nodes else []
     argv += ["--stop-at-anomaly"] if config.stop_at_anomaly else []
+    argv += [word for test in tests for word in ("-k", test)]
     done = subprocess.run(argv, capture_output=True, text=True, timeout=RUN_TIMEOUT_S, check=False)
     answer: dict[str, Any] = json.loads(done.stdout or "{}")
     if "valid" not in answer:

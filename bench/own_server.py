@@ -87,15 +87,21 @@ class Figures:
         wanted = config.options[self.option], config.faults[0], config.seed
         return next((run for run in self.runs if (run["bug"], run["faults"], run["seed"]) == wanted), None)
 
-    def make(self, config: RunConfig) -> dict[str, Any]:
-        """Return the record of a run, after making it if necessary."""
+    def make(self, config: RunConfig, parts: Sequence[Sequence[str]] = ((),)) -> dict[str, Any]:
+        """Return the record of a run, after making it if necessary.
+
+        `parts` splits its tests into groups, which are played until one fails. An empty group means all tests.
+        """
         if known := self.of(config):
             return known
         bug = config.options[self.option]
         with OtherLoad() as others:
             began = time.monotonic()
+            result: dict[str, Any] = {}
             try:
-                result = make_run(replace(config, stop_at_anomaly=True), bug, self.store, self.python)
+                for tests in parts:
+                    if result.get("valid") is not False:
+                        result = make_run(replace(config, stop_at_anomaly=True), bug, self.store, self.python, tests)
             except NoVerdict:
                 result = {"faults": config.faults[0], "seed": config.seed, "valid": "no verdict"}
             run = others.stamp({"bug": bug, **result, "seconds": round(time.monotonic() - began, 1)})
