@@ -71,7 +71,8 @@ class ClassObjects:
             yield from self._requests(key, each.script.setup)
 
     def command(self, key: int) -> Invocation | None:
-        return next(self._commands(key, self._weights, 1), None)
+        """Every second object gets one that adds to it: many others change nothing, so their fate would not show."""
+        return next(self._commands(key, self._weights, 1) if key % 2 else self.addition(key), None)
 
     def change(self, key: int, *, rare: bool = False) -> Iterator[Invocation]:
         names = [name for name, weight in self._weights.items() if weight]
