@@ -372,6 +372,9 @@ SCENARIOS: Mapping[str, type[Scenario]] = dict(
             about="leader",
         ),
         _scenario(
+            "election:lower-term", "Depend on a voter that has missed terms", "kill", "partition", takes_quorum=True
+        ),
+        _scenario(
             "election:split",
             "Let timeouts coincide while messages are slow, so that the vote is split",
             "kill",
@@ -395,6 +398,14 @@ SCENARIOS: Mapping[str, type[Scenario]] = dict(
             "Let a leader send heartbeats while it reaches no majority, or cannot write",
             "partition",
             nodes=4,
+            about="leader",
+        ),
+        _scenario(
+            "old-leader:transfer",
+            "Ask a leader that has handed over, and has not heard of its heir's victory",
+            "partition",
+            "one-way",
+            hooks=("status", "transfer_leadership"),
             about="leader",
         ),
         _scenario(

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from ..core import Core
-from ..messages import AppendEntries, PreVoteReply, RequestVote, VoteReply
+from ..messages import AppendEntries, PreVote, PreVoteReply, RequestVote, VoteReply
 from ..server import CANDIDATE, LEADER, PRE_CANDIDATE
 from . import mutant
 
@@ -185,3 +185,16 @@ class TermAcceptStaleAppend(Core):
 class TermNoStepdown(Core):
     def observe_reply_term(self, term: int) -> None:
         return
+
+
+@mutant(
+    "term.distant_ignored",
+    "a server ignores the pre-vote of one whose term differs by two or more, so neither learns the other's term",
+    "liveness",
+    bites_with="--faults election:lower-term",
+    needs_scenario=True,
+)
+class TermDistantIgnored(Core):
+    def on_pre_vote(self, message: PreVote) -> None:
+        if abs(message.term - 1 - self.term) < 2:
+            super().on_pre_vote(message)

@@ -35,6 +35,21 @@ class ReadLeaseNoMargin(Core):
 
 
 @mutant(
+    "read.lease_after_transfer",
+    "a leader keeps its lease when it hands over, although its heir does not wait for the lease to end",
+    "linearizability",
+    bites_with="--faults old-leader:transfer",
+    needs_scenario=True,
+)
+class ReadLeaseAfterTransfer(Core):
+    def uses_lease(self) -> bool:
+        return True
+
+    def lease_holds(self) -> bool:
+        return self.settings.protect_leader and self.now_ns < self.lease_until_ns
+
+
+@mutant(
     "read.index_no_noop", "a leader serves reads before it has committed an entry of its term", "I19", "linearizability"
 )
 class ReadIndexNoNoop(Core):

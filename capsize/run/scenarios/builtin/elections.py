@@ -226,6 +226,25 @@ def _outvote(session: Session, objects: Objects, election_s: float, share: float
     return None
 
 
+def lower_term(session: Session) -> None:
+    """A node misses several terms. It is needed for an election before a leader has told it the current one."""
+    objects, node = session.objects(4).fill(), session.follower()
+    low = _term(session, node)
+    with contextlib.ExitStack() as cuts:
+        with session.nemesis("kill", on=node):
+            for _ in range(session.rng.randint(2, 3)):
+                session.restart(session.leader(without=node), wait=True)
+            old = session.leader(without=node)
+            session.require(objects.change(old), f"no command succeeded under {old.name}")
+            away, high = [old, *session.others(node, old)][: (len(session.voters()) - 1) // 2], _term(session, old)
+            session.require(not low or not high or high > low + 1, "the restarts of the leader began no new terms")
+            cuts.enter_context(session.cut(away))
+        event = f"had missed several terms{f' ({low} against {high})' if low and high else ''}, and was needed to vote"
+        session.reached(node, event, saw={node.name: {"term": low}, old.name: {"term": high}})
+        objects.query(session.leader(without=away))
+    session.examine(node, objects)
+
+
 def split_vote(session: Session) -> None:
     """All voters stand at once while messages are slow. Then only a bare majority does, so that no node wins."""
     objects, election_s = session.objects(3).fill(), session.election_s()

@@ -7,6 +7,7 @@ from concurrent.futures import Future
 from functools import partial
 from typing import Any
 
+from capsize.cluster.node import Node
 from capsize.errors import Refused
 from capsize.run.scenarios.objects import Objects
 from capsize.run.scenarios.session import Session
@@ -104,6 +105,32 @@ def _replace_while_paused(session: Session, fault: str, objects: Objects) -> Non
         session.sleep(REPLICATION_S)
         session.nemesis.heal(paused)
         session.until(lambda: all(answer.done() for answer in answers), ANSWER_S)
+
+
+def transferring_leader(session: Session) -> None:
+    """Ask a leader that has just handed over, and hears nothing. Its heir has not waited for any lease to end.
+
+    In the second try it hears late instead, because some transfers need a reply.
+    """
+    objects, election_s = session.objects(2).fill(), session.election_s()
+    delay_ms = 1000 * NEWS_ELECTIONS * election_s
+    for each in objects:  # a lease is short, so each round has only one object
+        old = session.subject_leader()
+        heir = session.rng.choice(session.others(old))
+        each.query(old)
+        with session.cut(old, shape="deaf") if session.tries == 1 else session.delay(old, delay_ms):
+            transfer = session.beside(partial(_hand_over, session, old, heir))
+            new = session.leader(within_s=election_s, without=old)  # too soon for a timeout: `old` sends heartbeats
+            session.require(each.add(new), f"no command succeeded under {new.name}")
+            session.until(session.beside(partial(each.query, old)).done, REPLICATION_S)
+        session.reached(old, f"had handed over to {new.name}, and was asked before it heard of that election")
+        session.until(transfer.done)
+    objects.examine()
+
+
+def _hand_over(session: Session, old: Node, heir: Node) -> None:
+    with contextlib.suppress(Exception):  # a client call, whose answer needs the news that `old` does not get
+        session.system.transfer_leadership(old, heir)
 
 
 def forwarding_follower(session: Session) -> None:

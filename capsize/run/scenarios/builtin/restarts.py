@@ -68,20 +68,22 @@ def _replay_changes(session: Session, node: Node, objects: Objects) -> bool:
 
 
 def restart_from_snapshot(session: Session) -> None:
-    """A node is slow to write a snapshot while objects change, and then restarts from it."""
-    objects = session.objects().fill()
+    """A node begins a snapshot while it applies commands, is slow to write it, and then restarts from it."""
+    objects, busy = session.objects().fill(), session.objects()
     objects.remove()
     node = session.follower()
     watch, can_hold = session.watch(node), session.can("slow-disk:fsync")
     with session.hold(node, SNAPSHOT_BEGINS, seconds=5, required=False) as is_held:
+        busy[:4].change()
+        applying = session.beside(busy[4:].change)  # no later command may hide that the snapshot lacks one of these
         taken = session.beside(lambda: session.snapshot(node))
         session.until(lambda: is_held() or taken.done(), 10)
         added = session.beside(lambda: objects[:-1].add(times=2) if is_held() else 0)
         session.until(added.done, 2 * WRITES_S)  # a single node cannot answer while it is held
         if can_hold:
             session.sleep(0.15)  # until the node has applied these changes; its status may wait for the snapshot
-    added.result()
-    taken.result()
+    for call in (applying, added, taken):
+        call.result()
     event = "restarted from a snapshot" if watch.took_snapshot() else "restarted after it was asked for a snapshot"
     session.caught_up(node)  # or the leader sends it a snapshot after the restart, which repairs it
     watch, base = session.watch(node), session.status(node).base_index
@@ -90,6 +92,7 @@ def restart_from_snapshot(session: Session) -> None:
     if (is_replaced := watch.took_snapshot()) is None:
         session.lacks("base_index")
     objects.query(node)
+    busy.query(node)
     reason = f"{node.name} had another snapshot before it was asked; let it take fewer"
     session.require(not is_replaced, reason, snapshots="fewer" if session.can("snapshot") else None)
     session.reached(node, f"{event}{f' at {base}' if base else ''}, and led with it", is_late=True, base_index=base)
