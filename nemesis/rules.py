@@ -36,9 +36,13 @@ class Rule:
     area: Area
     says: str
     source: str
-    tests: tuple[str, ...]
-    """The scenarios that are written for it. Another one may catch its mutants, too."""
     mutants: tuple[Caught | Uncaught, ...]
+    written: tuple[str, ...] = ()
+
+    @property
+    def tests(self) -> tuple[str, ...]:
+        """The scenarios that are `written` for it; by default those that catch its mutants."""
+        return self.written or tuple(dict.fromkeys(each.test for each in self.mutants if isinstance(each, Caught)))
 
 
 def rules_of(test_name: str) -> tuple[Rule, ...]:
@@ -68,7 +72,6 @@ RULES: tuple[Rule, ...] = (
         "elections",
         "A node votes for at most one candidate in a term.",
         "§5.2",
-        ("election:rivals",),
         (
             Caught("vote.twice", "election:rivals"),
             Uncaught(
@@ -81,13 +84,13 @@ RULES: tuple[Rule, ...] = (
             ),
             Caught("vote.carried_to_new_term", "restart:vote"),
         ),
+        written=("election:rivals",),
     ),
     Rule(
         "count-real-votes",
         "elections",
         "A candidate counts each voter once, and only its vote in the current term.",
         "§5.2; thesis §9.6",
-        ("election:split",),
         (
             Uncaught(
                 "vote.accept_stale_response",
@@ -103,15 +106,15 @@ RULES: tuple[Rule, ...] = (
         "A voter refuses a candidate whose log is older than its own: by the last term, and then by length.",
         "§5.4.1",
         (
-            "election:longer-log",
-            "leader/stuck-disk/commands/few/plain/votes",
-            "follower/paused/snapshot/few/plain/votes",
-        ),
-        (
             Caught("vote.no_uptodate_check", "election:longer-log"),
             Caught("vote.uptodate_term_only", "follower/paused/snapshot/few/plain/votes"),
             Caught("vote.uptodate_index_only", "election:longer-log"),
             Caught("vote.uptodate_vector", "election:longer-log"),
+        ),
+        written=(
+            "election:longer-log",
+            "leader/stuck-disk/commands/few/plain/votes",
+            "follower/paused/snapshot/few/plain/votes",
         ),
     ),
     Rule(
@@ -119,7 +122,6 @@ RULES: tuple[Rule, ...] = (
         "elections",
         "A node adopts any newer term that it sees, and rejects requests of older terms.",
         "§5.1",
-        ("election:higher-term", "election:lower-term", "leader/mute/commands/few/plain/answers"),
         (
             Caught("term.no_stepdown", "election:higher-term"),
             Caught("term.distant_ignored", "election:lower-term"),
@@ -131,7 +133,6 @@ RULES: tuple[Rule, ...] = (
         "elections",
         "A node without a leader keeps running, and stands again after each timeout, until one is elected.",
         "§5.2",
-        ("election:split", "restart:alone"),
         (
             Caught("stall.stands_once", "election:split"),
             Caught("stall.exits_without_leader", "restart:alone"),
@@ -142,7 +143,6 @@ RULES: tuple[Rule, ...] = (
         "elections",
         "A leader that hears no majority, or cannot write, lets another node take over.",
         "thesis §6.2",
-        ("old-leader:useless",),
         (
             Caught("stall.leader_without_majority", "old-leader:useless"),
             Caught("stall.leader_without_disk", "old-leader:useless"),
@@ -153,18 +153,17 @@ RULES: tuple[Rule, ...] = (
         "replication",
         "Only the elected leader of a term creates entries of that term.",
         "§5.3",
-        ("leader/paused/commands/few/plain/leads",),
         (
             Caught("leader.append_after_stepdown", "leader/paused/commands/few/plain/leads"),
             Caught("disk.same_term_rewrite", "restart:power"),
         ),
+        written=("leader/paused/commands/few/plain/leads",),
     ),
     Rule(
         "log-matching",
         "replication",
         "A follower accepts entries only if it has the leader's entry before them.",
         "§5.3",
-        ("old-leader:cut-off", "leader/cut/commands/hundreds/plain/leads", "lost-tail:snapshot"),
         (
             Caught("log.no_prev_check", "election:longer-log"),
             Uncaught(
@@ -173,37 +172,37 @@ RULES: tuple[Rule, ...] = (
             ),
             Caught("snap.boundary_ae", "lost-tail:snapshot"),
         ),
+        written=("old-leader:cut-off", "leader/cut/commands/hundreds/plain/leads", "lost-tail:snapshot"),
     ),
     Rule(
         "truncate-conflicts",
         "replication",
         "A follower deletes a conflicting entry and all that follow it, durably, and no others.",
         "§5.3",
-        ("lost-tail",),
         (
             Caught("log.never_truncate", "lost-tail"),
             Caught("log.no_tail_truncate", "lost-tail"),
             Caught("log.truncate_always", "no-fault"),
         ),
+        written=("lost-tail",),
     ),
     Rule(
         "true-acknowledgements",
         "replication",
         "A leader counts only what a follower has verified and acknowledged in the current term.",
         "§5.3, Figure 2",
-        ("second-term:acknowledged",),
         (
             Caught("log.acks_not_reset", "second-term:acknowledged"),
             Caught("log.stale_ack", "second-term:acknowledged"),
             Caught("log.ack_own_last_index", "lost-tail"),
         ),
+        written=("second-term:acknowledged",),
     ),
     Rule(
         "majority-is-enough",
         "replication",
         "A majority serves clients, however far another follower lags.",
         "§2",
-        ("restart:alone",),
         (Caught("stall.waits_for_slowest", "restart:alone"),),
     ),
     Rule(
@@ -211,19 +210,18 @@ RULES: tuple[Rule, ...] = (
         "commitment",
         "An election and a commit each need more than half of the voters.",
         "§5.2, §5.3",
-        ("old-leader:half",),
         (
             Caught("quorum.minority", "old-leader:cut-off"),
             Caught("quorum.offbyone_even", "old-leader:half"),
             Caught("quorum.unsorted_match", "lost-tail"),
         ),
+        written=("old-leader:half",),
     ),
     Rule(
         "commit-in-own-term",
         "commitment",
         "A leader commits by counting replicas only for an entry of its own term.",
         "§5.4.2, Figure 8",
-        ("lost-tail:figure-8",),
         (Caught("commit.old_term", "lost-tail:figure-8"),),
     ),
     Rule(
@@ -231,7 +229,6 @@ RULES: tuple[Rule, ...] = (
         "commitment",
         "The commit index of a running node never decreases.",
         "Figure 2",
-        ("new-leader:lower-commit",),
         (Caught("commit.regress", "new-leader:lower-commit"),),
     ),
     Rule(
@@ -239,7 +236,6 @@ RULES: tuple[Rule, ...] = (
         "commitment",
         "A node applies only entries that it knows to be committed.",
         "§5.3, Figure 2",
-        ("old-leader:cut-off",),
         (
             Caught("apply.before_commit", "old-leader:cut-off"),
             Caught("commit.beyond_new", "old-leader:cut-off"),
@@ -250,7 +246,6 @@ RULES: tuple[Rule, ...] = (
         "commitment",
         "Every node gets the same state and the same answers from the same entries.",
         "§2, §5.4.3",
-        ("no-fault", "second-term"),
         (
             Caught("sm.random", "no-fault"),
             Caught("sm.map_order", "no-fault"),
@@ -258,13 +253,13 @@ RULES: tuple[Rule, ...] = (
             Uncaught("txn.two_halves", TRANSACTIONS),
             Uncaught("txn.early_reads", TRANSACTIONS),
         ),
+        written=("no-fault", "second-term"),
     ),
     Rule(
         "durable-vote",
         "persistence",
         "A node has its term and its vote on disk before it answers or asks for votes.",
         "Figure 2; thesis §3.8",
-        ("restart:vote",),
         (
             Caught("vote.no_persist", "restart:vote"),
             Caught("vote.no_fsync", "restart:vote"),
@@ -277,7 +272,6 @@ RULES: tuple[Rule, ...] = (
         "persistence",
         "An entry counts for a node only when it would survive a power loss there.",
         "Figure 2; thesis §3.8, §10.2.1",
-        ("restart:power",),
         (
             Caught("disk.ack_before_fsync", "restart:power"),
             Caught("disk.leader_no_fsync", "restart:power"),
@@ -285,17 +279,13 @@ RULES: tuple[Rule, ...] = (
             Caught("disk.no_folder_sync", "restart:power"),
             Caught("disk.rename_unsynced", "restart:power"),
         ),
+        written=("restart:power",),
     ),
     Rule(
         "failed-writes",
         "persistence",
         "A write or fsync that has failed never counts as done.",
         "thesis §3.8",
-        (
-            "failing-disk:write",
-            "failing-disk:sync",
-            "failing-disk",
-        ),
         (
             Caught("vote.write_error_ignored", "failing-disk"),
             Caught("disk.failed_write_skipped", "failing-disk:write"),
@@ -307,7 +297,6 @@ RULES: tuple[Rule, ...] = (
         "persistence",
         "A restarted node finds all entries that it had stored, and applies each of them once.",
         "thesis §3.8",
-        ("restart", "restart:alone"),
         (
             Caught("apply.leader_only", "restart"),
             Caught("apply.twice_after_restart", "restart:alone"),
@@ -317,13 +306,13 @@ RULES: tuple[Rule, ...] = (
             Uncaught("force.drops_log", BY_OPERATOR),
             Uncaught("restore.skips_source", BY_OPERATOR),
         ),
+        written=("restart", "restart:alone"),
     ),
     Rule(
         "one-change",
         "members",
         "A leader begins a change of members only after it has committed the last one, and an entry of its term.",
         "thesis §4.1, and its erratum",
-        ("members:overwritten", "members:new-leader"),
         (
             Caught("member.concurrent_changes", "members:overwritten"),
             Caught("member.no_noop_first", "members:new-leader"),
@@ -334,18 +323,17 @@ RULES: tuple[Rule, ...] = (
         "members",
         "A node uses the latest configuration in its log, and forgets one whose entry it deletes.",
         "thesis §4.1",
-        ("members:overwritten", "join:replay", "follower/removed/election/few/plain/leads"),
         (
             Caught("member.no_rollback", "members:overwritten"),
             Caught("member.log_ignored_at_restart", "join:replay"),
         ),
+        written=("members:overwritten", "join:replay", "follower/removed/election/few/plain/leads"),
     ),
     Rule(
         "configuration-in-snapshot",
         "members",
         "A snapshot holds the configuration as of its last index, and a node that loads it uses that one.",
         "§7",
-        ("members:snapshot", "members:installed", "join"),
         (
             Caught("member.snapshot_uncommitted", "members:snapshot"),
             Caught("member.snapshot_ignored", "join"),
@@ -357,7 +345,6 @@ RULES: tuple[Rule, ...] = (
         "members",
         "A leader that removes itself counts for no majority, but stands for election until that change is committed.",
         "thesis §4.2.2",
-        ("members:leader-leaves", "members:leader-restarts"),
         (
             Caught("member.counts_itself", "members:leader-leaves"),
             Caught("member.removed_never_stands", "members:leader-restarts"),
@@ -368,7 +355,6 @@ RULES: tuple[Rule, ...] = (
         "members",
         "A new node catches up before it votes, and counts for no majority until then.",
         "thesis §4.2.1",
-        ("join:learner", "join", "join:replay"),
         (
             Caught("quorum.counts_nonvoters", "join:learner"),
             Uncaught(
@@ -376,13 +362,13 @@ RULES: tuple[Rule, ...] = (
                 "It only makes a stall likelier, and sound servers add a voter at once if they are told to.",
             ),
         ),
+        written=("join:learner", "join", "join:replay"),
     ),
     Rule(
         "snapshot-at-its-index",
         "snapshots",
         "A snapshot holds the whole state at exactly its last index, and a restart loads it.",
         "§7",
-        ("restart:snapshot",),
         (
             Uncaught(
                 "snap.index_mismatch",
@@ -398,18 +384,17 @@ RULES: tuple[Rule, ...] = (
         "snapshots",
         "A node discards entries only after their snapshot is on disk.",
         "§7; thesis §5.1",
-        ("follower/cut/snapshot/few/failed-rename/leads", "snapshot-crash", "snapshot-crash:received"),
         (
             Caught("snap.nonatomic_write", "snapshot-crash"),
             Caught("snap.write_error_ignored", "follower/cut/snapshot/few/failed-rename/leads"),
         ),
+        written=("follower/cut/snapshot/few/failed-rename/leads", "snapshot-crash", "snapshot-crash:received"),
     ),
     Rule(
         "snapshot-replaces-state",
         "snapshots",
         "An installed snapshot replaces the node's state.",
         "§7, Figure 13",
-        ("installed-snapshot",),
         (Caught("snap.no_reset_state", "installed-snapshot"),),
     ),
     Rule(
@@ -418,12 +403,12 @@ RULES: tuple[Rule, ...] = (
         "A follower that needs discarded entries gets a snapshot, whatever its size and however often that fails.",
         "§7",
         (
-            "large-snapshot",
-            "broken-transfer",
-        ),
-        (
             Caught("stall.no_snapshot_sent", "installed-snapshot"),
             Caught("stall.snapshot_too_large", "large-snapshot"),
+        ),
+        written=(
+            "large-snapshot",
+            "broken-transfer",
         ),
     ),
     Rule(
@@ -431,7 +416,6 @@ RULES: tuple[Rule, ...] = (
         "reads",
         "A leader answers a read only if no other leader can have been elected before the read arrived.",
         "§8; thesis §6.4",
-        ("old-leader:paused", "old-leader:cut-off", "old-leader:transfer", "leader/late/commands/few/plain/answers"),
         (
             Caught("read.leader_local", "old-leader:paused"),
             Caught("read.quorum_minus_one", "old-leader:paused"),
@@ -439,14 +423,20 @@ RULES: tuple[Rule, ...] = (
             Caught("read.lease_after_transfer", "old-leader:transfer"),
             Caught("read.index_reuse_round", "leader/late/commands/few/plain/answers"),
         ),
+        written=(
+            "old-leader:paused",
+            "old-leader:cut-off",
+            "old-leader:transfer",
+            "leader/late/commands/few/plain/answers",
+        ),
     ),
     Rule(
         "read-after-own-commit",
         "reads",
         "A new leader answers reads only after it has committed an entry of its own term.",
         "§8; thesis §6.4",
-        ("new-leader", "restart:slow-disk"),
         (Caught("read.index_no_noop", "new-leader"),),
+        written=("new-leader", "restart:slow-disk"),
     ),
     Rule(
         "read-after-apply",
@@ -454,13 +444,13 @@ RULES: tuple[Rule, ...] = (
         "A node answers a read only after it has applied all that was committed before the read arrived.",
         "thesis §6.4",
         (
+            Caught("read.follower_local", "lagging-follower"),
+            Caught("read.index_no_wait_apply", "follower/slow-sync/commands/few/plain/answers"),
+        ),
+        written=(
             "follower/slow-sync/commands/few/plain/answers",
             "lagging-follower",
             "leader/slow-apply/commands/few/plain/answers",
-        ),
-        (
-            Caught("read.follower_local", "lagging-follower"),
-            Caught("read.index_no_wait_apply", "follower/slow-sync/commands/few/plain/answers"),
         ),
     ),
     Rule(
@@ -468,7 +458,6 @@ RULES: tuple[Rule, ...] = (
         "clients",
         "A client is told of success only after its own entry is committed.",
         "§5.3",
-        ("old-leader:cut-off",),
         (
             Caught("reply.before_commit", "old-leader:cut-off"),
             Caught("reply.index_only", "old-leader:cut-off"),
@@ -479,7 +468,6 @@ RULES: tuple[Rule, ...] = (
         "clients",
         "A client is told of failure only if its command can never take effect.",
         "thesis §6.3",
-        ("old-leader:deaf",),
         (
             Caught("reply.lost_as_fail", "old-leader:deaf"),
             Caught("reply.timeout_as_fail", "old-leader:deaf"),
@@ -490,7 +478,6 @@ RULES: tuple[Rule, ...] = (
         "clients",
         "A follower that forwards commands passes each on once, and goes on with the next leader.",
         "thesis §6.2",
-        ("forwarding-follower",),
         (Caught("stall.forwarding_ends", "forwarding-follower"),),
     ),
     Rule(
@@ -498,7 +485,6 @@ RULES: tuple[Rule, ...] = (
         "clients",
         "A command that is sent again with its id takes effect once, also after a snapshot.",
         "§8; thesis §6.3",
-        ("resent-commands",),
         (
             Caught("dedup.none", "resent-commands"),
             Caught("dedup.evict_early", "resent-commands"),

@@ -68,6 +68,19 @@ class NodeWatch:
         )
         return False if self._session.has_disk and not may_be_hidden else None
 
+    def require_appended(self, reason: str) -> None:
+        """Raise NotLanded with this reason if its log has not grown."""
+        if (appended := self.appended()) is None:
+            self._session.lacks("last_index")
+        self._session.require(appended is not False, reason)
+
+    def require_no_snapshot(self) -> None:
+        """Raise NotLanded if a snapshot has replaced its log, and so repaired whatever was wrong with that."""
+        if (took_snapshot := self.took_snapshot()) is None:
+            self._session.lacks("base_index")
+        reason = f"a snapshot replaced the log of {self.node.name}; let it take fewer"
+        self._session.require(not took_snapshot, reason, snapshots="fewer")
+
     def evidence(self) -> dict[str, Any] | None:
         """Return what suggests that the node has written a snapshot; None if nothing does."""
         if (before := self._status).base_index is not None:

@@ -164,14 +164,19 @@ def longer_log(session: Session) -> None:
     session.examine(old, objects)
 
 
-def _successor(session: Session, old: Node, term: int | None, without: list[Node]) -> Node:
-    """Return the leader of a term after `term`. Until `old` hears of that term, it may still claim to lead."""
+def await_deposition(session: Session, old: Node, term: int | None) -> bool:
+    """Wait until `old` no longer claims to lead, except in a term after `term`; return False if it still does."""
 
     def has_noticed() -> bool:
         status = session.status(old)
         return status.role != "leader" or (term is not None and (status.term or 0) > term)
 
-    session.until(has_noticed)
+    return bool(session.until(has_noticed))
+
+
+def _successor(session: Session, old: Node, term: int | None, without: list[Node]) -> Node:
+    """Return the leader of a term after `term`."""
+    await_deposition(session, old, term)
     winner = session.leader(without=without)
     later = _term(session, winner)
     session.require(term is None or later is None or later > term, f"no node was elected after term {term}")

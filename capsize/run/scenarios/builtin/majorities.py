@@ -6,10 +6,9 @@ import contextlib
 from collections.abc import Generator
 
 from capsize.cluster.node import Node
+from capsize.run.scenarios.builtin.leaders import REPLICATION_S
 from capsize.run.scenarios.session import Session
 
-REPLICATION_S = 0.15
-"""Enough for entries to reach the other nodes, and too short for an election."""
 NEWS_ELECTIONS = 0.3
 """The delay of messages to the future leader, so that it learns late of a commit. The second try halves it."""
 

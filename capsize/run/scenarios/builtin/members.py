@@ -97,7 +97,7 @@ def learner(session: Session) -> None:
     watch = session.watch(node)
     with session.cut([leader, node]):
         _submit(session, leader, objects[:2])
-        _require_appended(session, watch.appended(), f"the learner {node.name} got no entry during the cut")
+        watch.require_appended(f"the learner {node.name} got no entry during the cut")
         new = session.leader(without=[leader, node])
         _reached(session, leader, f"shared entries only with the learner {node.name}, while {new.name} was elected")
         _contradict(session, new, leader, objects)
@@ -174,10 +174,7 @@ def _overwrite(session: Session, old: Node, nodes: list[Node], watch: NodeWatch)
     """Close the changes. The old leader must get entries in place of its own, for a snapshot would repair it."""
     session.add_member(nodes)
     session.caught_up(old)
-    if (took_snapshot := watch.took_snapshot()) is None:
-        session.lacks("base_index")
-    reason = f"a snapshot replaced the log of {old.name}; let it take fewer"
-    session.require(not took_snapshot, reason, snapshots="fewer")
+    watch.require_no_snapshot()
 
 
 def change_by_new_leader(session: Session) -> None:
@@ -280,7 +277,7 @@ def _log_removal(session: Session, node: Node, *, via: Node, at: Node | None = N
     if node is via and was_leader and is_left_out and session.until(removal.done) and removal.result() == "fail":
         raise Refused(f"the leader {via.name} refused to remove itself")  # it may have tried to hand over first
     session.require(appended or not removal.done(), f"{via.name} did not accept the removal of {node.name}")
-    _require_appended(session, appended, f"{(at or via).name} did not log the removal of {node.name}")
+    watch.require_appended(f"{(at or via).name} did not log the removal of {node.name}")
 
 
 def _ask_to_remove(session: Session, node: Node, *, leader: Node) -> bool:
@@ -288,12 +285,6 @@ def _ask_to_remove(session: Session, node: Node, *, leader: Node) -> bool:
     removal = session.begin_removal(node, via=leader)
     is_refused = session.until(removal.done, ANSWER_S) and removal.result() == "fail"
     return not is_refused or session.status(leader).role == "leader"
-
-
-def _require_appended(session: Session, appended: bool | None, reason: str) -> None:
-    session.require(appended is not False, reason)
-    if appended is None:
-        session.lacks("last_index")
 
 
 def _reached(session: Session, node: Node, event: str) -> None:

@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
+from capsize.run.scenarios.builtin.leaders import REPLICATION_S
 from capsize.run.scenarios.session import Session
-
-REPLICATION_S = 0.15
-"""Enough for entries to reach the other nodes, and too short for an election."""
 
 
 def resent_commands(session: Session) -> None:

@@ -6,11 +6,10 @@ import contextlib
 
 from capsize.cluster.node import Node
 from capsize.errors import Refused
+from capsize.run.scenarios.builtin.elections import APPEND_S, await_deposition
 from capsize.run.scenarios.objects import Objects
 from capsize.run.scenarios.session import Session
 
-APPEND_S = 0.1
-"""Enough for a leader to append what its clients have sent."""
 SNAPSHOT_S = 1.0
 ROUND_S = 0.12
 """The delay of the messages to a follower: enough to cut a link while one of them is on its way."""
@@ -30,7 +29,7 @@ def lost_tail(session: Session) -> None:
             objects[:tail].submit(node)
         session.sleep(APPEND_S)
         new = session.leader(without=node)
-        session.require(watch.appended() is not False, f"{node.name} appended nothing while it was cut off")
+        watch.require_appended(f"{node.name} appended nothing while it was cut off")
         tail_end = session.status(node).last_index
     session.caught_up(node)
     behind, away = session.sides(node)
@@ -39,10 +38,7 @@ def lost_tail(session: Session) -> None:
             session.objects(1).add(new)
         session.require(objects[-1:].add(new), f"no command succeeded with the vote of {node.name}")
         with session.cut(node, away):
-            if (took_snapshot := watch.took_snapshot()) is None:
-                session.lacks("base_index")
-            reason = f"a snapshot replaced the log of {node.name}; let it take fewer"
-            session.require(not took_snapshot, reason, snapshots="fewer")
+            watch.require_no_snapshot()
             event = "was cut off as the leader while its clients sent commands"
             if (end := session.status(new).last_index) is None or tail_end is None:
                 session.lacks("last_index")
@@ -127,13 +123,8 @@ def figure_8(session: Session) -> None:
 
 
 def _elected_again(session: Session, node: Node, term: int | None, without: list[Node]) -> tuple[Node, int | None]:
-    """Return the leader of a later term, and that term. Until `node` hears of `term`, it may still claim to lead."""
-
-    def has_noticed() -> bool:
-        status = session.status(node)
-        return status.role != "leader" or (term is not None and (status.term or 0) > term)
-
-    session.require(session.until(has_noticed), f"{node.name} did not notice that it had been replaced")
+    """Return the leader of a later term, and that term."""
+    session.require(await_deposition(session, node, term), f"{node.name} did not notice that it had been replaced")
     winner = session.elected(node, without=without, is_delayed=True)
     status = session.status(winner)
     if term is None or status.term is None or status.term_lags:

@@ -49,9 +49,7 @@ def _with_appended_tail(stage: Stage) -> Generator[None, None, None]:
     _send_tail(stage)
     yield
     if watch is not None:
-        if (appended := watch.appended()) is None:
-            session.lacks("last_index")
-        session.require(appended is not False, f"{node.name} appended nothing while it was away")
+        watch.require_appended(f"{node.name} appended nothing while it was away")
 
 
 def _require_accepted(stage: Stage) -> None:

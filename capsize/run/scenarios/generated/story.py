@@ -103,7 +103,8 @@ def _play_parts(session: Session, parts: Combination, point: str | None, unfinis
         event = "installed a snapshot" if is_received else "caught up after the leader's snapshot"
         session.reached(node, event, is_late=True)
     elif parts.meanwhile != "snapshot" and stage.was_leader and parts.away in CUT_OFF:
-        _require_overwritten(stage, watch)
+        watch.require_no_snapshot()
+        session.reached(node, "was cut off as the leader, and came back to other entries than its last ones")
     if point is None:  # for a snapshot, only those that ordinary commands do not show; it may be inside the log, though
         rare = before_return.operations(rare=True) if parts.meanwhile == "snapshot" else {}
         session.notes[_note_of(parts)] = list(rare or before_return.operations())
@@ -173,14 +174,3 @@ def _restart_leader(stage: Stage) -> None:
     session = stage.session
     session.restart(session.leader(without=stage.node), wait=True)
     session.leader(without=stage.node)
-
-
-def _require_overwritten(stage: Stage, watch: NodeWatch) -> None:
-    """The node must have replaced its tail entry by entry, and not its whole log by a snapshot."""
-    session, node = stage.session, stage.node
-    if (took_snapshot := watch.took_snapshot()) is None:
-        session.lacks("base_index")
-    session.require(
-        not took_snapshot, f"a snapshot replaced the log of {node.name}; let it take fewer", snapshots="fewer"
-    )
-    session.reached(node, "was cut off as the leader, and came back to other entries than its last ones")
