@@ -47,9 +47,6 @@ def run_command(
         "system": config.system,
         "backend": config.backend,
         "faults": config.faults[0],
-        "workload": config.workload,
-        "concurrency": config.concurrency,
-        "rate": config.rate,
         "seed": config.seed,
         "name": name,
         "store": store,
@@ -57,7 +54,9 @@ def run_command(
     argv = [python, "-P", "-m", "capsize", "run", "--json", "--quiet"]
     argv += [f"--{flag}={value}" for flag, value in flags.items()]
     argv += [f"--opt={key}={value}" for key, value in config.options.items()]
-    argv += [f"--nodes={config.nodes}"] if config.nodes != RunConfig(seed=0).nodes else []
+    for field in ("workload", "nodes", "concurrency", "rate"):  # one that is named would apply to every test
+        if (value := getattr(config, field)) != getattr(RunConfig(seed=0), field):
+            argv.append(f"--{field}={value}")
     argv += ["--stop-at-anomaly"] if config.stop_at_anomaly else []
     argv += [word for test in tests for word in ("-k", test)]
     done = subprocess.run(argv, capture_output=True, text=True, timeout=RUN_TIMEOUT_S, check=False)
