@@ -13,7 +13,7 @@ from capsize.run.scenarios.session import Session
 
 WRITES_S = 0.3
 """How long clients write before the power fails, or while writes fail."""
-MAX_TEARS = 3
+MAX_TEARS = 6
 """How often the power fails during a write. The writes of some servers never tear."""
 SLOW_SYNC_ELECTIONS = 0.04
 """The delay of each fsync after a restart. The second try halves it.
