@@ -119,7 +119,7 @@ def _scenario(
 
 
 def _generated(
-    parts: str, name: str | None = None, description: str | None = None, *, shares: int = 1
+    parts: str, name: str | None = None, description: str | None = None, **more: Any
 ) -> tuple[str, type[Scenario]]:
     """Return the row of the generated scenario `parts`, perhaps under a name of its own."""
     combination = Combination.parse(parts)
@@ -133,7 +133,7 @@ def _generated(
         takes_quorum=any(value.takes_quorum for value in values),
         about={"leader": "leader", "founder": "first"}.get(combination.who, "follower"),
         parts=combination,
-        shares=shares,
+        **more,
     )
 
 
@@ -464,7 +464,7 @@ SCENARIOS: Mapping[str, type[Scenario]] = dict(
         _generated("follower/paused/snapshot/few/plain/votes"),
         _generated("leader/mute/commands/few/plain/answers"),
         _generated("leader/paused/commands/few/plain/leads"),
-        _generated("leader/late/commands/few/plain/answers"),
+        _generated("leader/late/commands/few/plain/answers", plays=2),
         _generated("leader/cut/commands/hundreds/plain/leads"),
         _generated("follower/slow-sync/commands/few/plain/answers"),
         _generated("leader/slow-apply/commands/few/plain/answers"),

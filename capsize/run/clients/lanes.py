@@ -87,12 +87,6 @@ class Lanes:
         """Return how many clients of the node wait for a request."""
         return len(self._idle[node])
 
-    def disconnect(self) -> None:
-        """Close the idle clients, as after a restart. New ones connect when they are needed."""
-        with self._lock:
-            lanes = [idle.pop() for idle in self._idle.values() for _ in range(len(idle))]
-        close_clients([lane.worker for lane in lanes])
-
     def close(self) -> None:
         """Give the open requests an unknown outcome, and disconnect."""
         with self._lock:
@@ -102,7 +96,8 @@ class Lanes:
                     with contextlib.suppress(StoreError):  # the recorder keeps it
                         lane.worker.retire()
                     self._idle[node].append(lane)
-        self.disconnect()
+            closed = [idle.pop().worker for idle in self._idle.values() for _ in range(len(idle))]
+        close_clients(closed)
 
     def _borrow(self, node: str, waiter: Waiter) -> _Lane | None:
         own, queue, idle = waiter.child(), self._queues[node], self._idle[node]

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import functools
-import inspect
 import traceback
 import weakref
 from collections.abc import Callable, Generator
@@ -88,7 +87,5 @@ def scenario_line() -> str:
 
 def calling_line() -> tuple[str, int]:
     """Return the file's name and the line from which the caller of this function was called."""
-    frame = inspect.currentframe()
-    for _ in range(2):
-        frame = frame and frame.f_back
-    return ("?", 0) if frame is None else (Path(frame.f_code.co_filename).name, frame.f_lineno)
+    frame = traceback.extract_stack(limit=3)[0]
+    return Path(frame.filename).name, frame.lineno or 0

@@ -110,8 +110,6 @@ class Steps:
                 yield {"probes": probes}
         except (NotLanded, Refused) as reason:
             raise Declined(str(reason)) from None
-        finally:
-            self._session.sender.clients.disconnect()
 
     def _request_snapshots(self, watches: Mapping[Node, NodeWatch]) -> list[str]:
         """Ask all nodes for a snapshot through the hook; return the nodes that accepted.

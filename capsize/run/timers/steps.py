@@ -92,7 +92,6 @@ class TimeSteps:
             session.nemesis.report(f"the test of the deadlines broke off: {error}")
             return False
         self._restarted = [node.name for node in session.cluster.nodes]
-        self._objects.player.clients.disconnect()
         return True
 
     def test_deadlines(self) -> None:
@@ -121,7 +120,6 @@ class TimeSteps:
         except (AdapterError, BackendError) as error:
             session.nemesis.report(f"the test of the deadlines broke off: {error}")
             return False
-        self._objects.player.clients.disconnect()
         return bool(session.waiter.until(lambda: session.poller.current[0] == leader, FIRST_POLL_S, "a leader"))
 
     def read_events(self) -> None:

@@ -257,8 +257,7 @@ class _Node:
         if effects.writes:
             self._storage.execute(effects.writes)
             self._write(effects.writes[-1].write, do)
-        for message in effects.sends:
-            do.append(["send", int(message.to[1:]), message, NAMES[type(message)]])
+        do += [["send", int(message.to[1:]), message, NAMES[type(message)]] for message in effects.sends]
         for reply in effects.replies:
             result = reply.error if reply.outcome == "fail" else reply.result
             do.append(["reply", reply.rid.partition("/")[0], reply.outcome, result, reply.meta])
