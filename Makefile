@@ -1,5 +1,7 @@
 # `make campaign` runs the main job, `make test` tests a change before its commit. Both first install what they need into .venv.
-PYTHON ?= python3
+# Not 3.15 yet: orjson has no wheel for it where glibc is older than 2.39, as on Debian 12.
+RELEASE := $(shell cat .python-version)
+PYTHON ?= $(shell python$(RELEASE) -c '' 2>/dev/null && echo python$(RELEASE) || echo python3)
 VENV   := .venv
 BIN    := $(VENV)/bin
 # The variables also reach the environment in which pip builds capsize; the second one is for pip 25.3 and later.
@@ -9,7 +11,6 @@ ARGS   ?=
 JOBS   ?= auto
 
 # Where the README says that capsize runs. Each dependency must have a wheel there.
-PYTHONS   := 3.11 3.12 3.13 3.14
 PLATFORMS := x86_64-manylinux_2_28 aarch64-manylinux_2_28 x86_64-apple-darwin aarch64-apple-darwin
 
 COMMIT  ?= $(shell git rev-parse HEAD 2>/dev/null || echo none)
@@ -117,15 +118,15 @@ mutation: $(VENV)/.mutation  ## mutate the rules of a run's verdict, and list wh
 siege: $(VENV)/.dev          ## disturb capsize itself for five minutes (ARGS='--minutes 60'), and list what went wrong
 	$(BIN)/python tests/soak/siege.py $(ARGS)
 
-constraints: $(VENV)/.made   ## renew constraints.txt: the newest dependencies, for every supported Python and platform
+constraints: $(VENV)/.made   ## renew constraints.txt: the newest dependencies, for every supported platform
 	@$(PIP) install uv
-	$(BIN)/uv pip compile pyproject.toml --quiet --upgrade --universal --python-version 3.11 --all-extras --no-annotate \
+	$(BIN)/uv pip compile pyproject.toml --quiet --upgrade --universal --python-version $(RELEASE) --all-extras --no-annotate \
 	  --no-emit-package pip --custom-compile-command 'make constraints' --output-file constraints.txt
-	@for python in $(PYTHONS); do for platform in $(PLATFORMS); do \
+	@for platform in $(PLATFORMS); do \
 	  $(BIN)/uv pip compile pyproject.toml --quiet --extra dev --constraints constraints.txt --only-binary :all: \
-	    --python-version $$python --python-platform $$platform >/dev/null || \
-	  { echo "a wheel is missing for Python $$python on $$platform; limit that package in pyproject.toml" >&2; exit 1; }; \
-	done; done
+	    --python-version $(RELEASE) --python-platform $$platform >/dev/null || \
+	  { echo "a wheel is missing for $$platform; limit that package in pyproject.toml" >&2; exit 1; }; \
+	done
 
 image-base:                  ## build debian:bookworm-slim from Debian packages, where no image registry can be reached
 	sh cluster/backends/image/base.sh
@@ -134,10 +135,10 @@ clean:                       ## remove what was built, not the store of runs
 	rm -rf $(VENV) build dist .mypy_cache .ruff_cache .pytest_cache .hypothesis
 
 $(VENV)/.made:
-	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' || \
-	  { echo "capsize: $(PYTHON) is older than Python 3.11; name a newer one: make PYTHON=python3.12 …" >&2; exit 1; }
+	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 14))' || \
+	  { echo "capsize: $(PYTHON) is older than Python 3.14; name a newer one: make PYTHON=/path/to/python3.14 …" >&2; exit 1; }
 	@$(PYTHON) -m venv $(VENV) || \
-	  { echo "capsize: $(PYTHON) cannot make a virtual environment; on Debian: apt-get install python3-venv" >&2; exit 1; }
+	  { echo "capsize: $(PYTHON) cannot make a virtual environment; on Debian or Ubuntu: apt-get install python3-venv" >&2; exit 1; }
 	@touch $@
 
 $(VENV)/.runtime: $(VENV)/.made pyproject.toml constraints.txt

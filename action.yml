@@ -20,7 +20,7 @@ runs:
     # capsize gets a Python and an environment of its own. The job's `python` stays; only `capsize` is added to its PATH.
     - id: python
       uses: actions/setup-python@v7
-      with: {python-version: "3.12", update-environment: false}
+      with: {python-version: "3.14", update-environment: false}
     - id: install
       shell: bash
       env:

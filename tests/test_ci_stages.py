@@ -20,7 +20,7 @@ case "$line" in *"$FAILS"*) exit 3;; esac
 """
 WORK = {
     "lint": ["make docs lint", "make --keep-going lint-ruff lint-imports", "actionlint"],
-    "fast": ["python3 test"],
+    "fast": ["make test\n"],
     "promises": ["make promises"],
     "engines": ["stand-in.sh run rootless-podman", "stand-in.sh run current"],
     "images": ["stand-in.sh enter current", "make test-slow JOBS=1 ARGS=tests/cluster/containers/test_real_systems.py"],
@@ -39,7 +39,7 @@ def ci(tmp_path):
         path.write_text(text)
         path.chmod(0o755)
 
-    for name in ("make", "docker", "apt-get", "micromamba", "mine"):
+    for name in ("make", "docker", "apt-get", "micromamba", "cc", "javac", "mine"):
         write(f"bin/{name}")
     for name in ("stand-in.sh", "current-engine.sh"):
         write(f".ci/{name}")
@@ -47,7 +47,7 @@ def ci(tmp_path):
         write(name)
     write("bin/sudo", '#!/bin/sh\nexec "$@"\n')
     write("bin/docker-compose", "#!/bin/sh\necho 2.0\n")
-    write("Makefile", "PYTHONS := 3.11 3.99\n")
+    write(".python-version", "3.99\n")
     for name in ("actionlint/bin/actionlint", "actionlint/complete", "python3.99/complete"):
         write(f"capsize-ci/{name}")
     script = shutil.copy(ROOT / ".ci" / "run", tmp_path / ".ci")
@@ -80,14 +80,14 @@ def test_a_stage_does_only_its_own_work_and_prepares_what_it_needs(ci, stages):
     assert work_in(calls) == Counter(part for stage in stages.split(",") for part in WORK[stage])
     assert ("docker info" in calls) == (stages != "lint")
     assert ("stand-in.sh start current" in calls) == ("current-engine.sh" in calls) == (stages in ("engines", "images"))
-    assert ("python3.99/.dev" in calls) == (stages in ("fast", "engines", "real,fast"))
+    assert "python3.99/bin/python3 .venv/.dev" in calls
 
 
 @pytest.mark.parametrize(
     ("stage", "fails"),
     [
         ("lint", "docs lint"),
-        ("fast", "python3 test"),
+        ("fast", "directory test"),
         ("promises", "directory promises"),
         ("engines", "run current"),
         ("images", "test-slow JOBS=1 ARGS=tests/cluster/containers/test_real"),

@@ -16,7 +16,7 @@ import pytest
 def server(): pytest.skip("cannot fetch etcd")
 
 def test_passes(): pass
-def test_listed(): pytest.skip("this Python has no filter")
+def test_listed(): pytest.skip("needs gradle")
 def test_in_the_body(): pytest.skip("cannot fetch etcd")
 def test_in_a_fixture(server): pass
 @pytest.mark.skipif(True, reason="no tool")

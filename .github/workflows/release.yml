@@ -13,7 +13,6 @@ jobs:
     steps:
       - uses: actions/checkout@v7
       - uses: actions/setup-python@v7
-        with: {python-version: "3.12"}
       - run: pip install build && python -m build
       - name: The tag is the version
         run: test -e "dist/capsize-${TAG#v}.tar.gz"

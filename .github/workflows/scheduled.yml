@@ -20,7 +20,6 @@ jobs:
     steps:
       - uses: actions/checkout@v7
       - uses: actions/setup-python@v7
-        with: {python-version: "3.12"}
       - run: make mutation
   # The reference Raft has no known bug. So a finding is a new one, or a false alarm of capsize.
   hunt:
@@ -32,7 +31,6 @@ jobs:
     steps:
       - uses: actions/checkout@v7
       - uses: actions/setup-python@v7
-        with: {python-version: "3.14"}
       - run: make install
       - run: .venv/bin/capsize hunt --backend ${{ matrix.backend }} --for 1h
       - if: failure()

@@ -18,16 +18,15 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - {os: ubuntu-latest, python: "3.11", backend: docker, relay: auto}
-          - {os: ubuntu-latest, python: "3.14", backend: docker, relay: always}
-          - {os: ubuntu-24.04-arm, python: "3.12", backend: docker, relay: auto}
-          - {os: macos-latest, python: "3.13", backend: local, relay: auto}  # these runners have no container engine
+          - {os: ubuntu-latest, backend: docker, relay: auto}
+          - {os: ubuntu-latest, backend: docker, relay: always}
+          - {os: ubuntu-24.04-arm, backend: docker, relay: auto}
+          - {os: macos-latest, backend: local, relay: auto}  # these runners have no container engine
     runs-on: ${{ matrix.os }}
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@v7
       - uses: actions/setup-python@v7
-        with: {python-version: "${{ matrix.python }}"}
       - run: make campaign ARGS='--backend ${{ matrix.backend }}'
         env: {CAPSIZE_RELAY: "${{ matrix.relay }}"}
       - run: >-
@@ -38,4 +37,4 @@ jobs:
         run: .venv/bin/capsize run --backend local --disk fuse --nodes 3 --faults power-loss,crash-point
       - if: failure()
         uses: actions/upload-artifact@v7
-        with: {name: "store-${{ matrix.os }}-${{ matrix.python }}", path: "store\n!store/**/latest"}
+        with: {name: "store-${{ matrix.os }}-${{ matrix.relay }}", path: "store\n!store/**/latest"}

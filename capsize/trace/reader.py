@@ -27,7 +27,7 @@ MAX_APPLIED = 3_000
 MAX_MESSAGES = 50_000
 """Messages read from each trace to compare clocks."""
 BUFFER_BYTES = 8_192
-"""Each step of a binary search fills the buffer again; Python 3.14 would read 128 KiB for it."""
+"""Each step of a binary search fills the buffer again; by default, Python would read 128 KiB for it."""
 MAX_LINES = 20_000
 """Lines read from one trace file for one drawing."""
 MAX_SEARCHED = 1 << 24

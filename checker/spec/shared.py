@@ -140,7 +140,7 @@ class SharedState:
         defaults = [*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values()]
         self._todo += [(f"a default value of {function.__name__}", value) for value in defaults]
         for name, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True):
-            if name == "__classdict__":  # Python 3.14 gives it to annotations; `copy` writes its cache there
+            if name == "__classdict__":  # Python gives it to annotations; `copy` writes its cache there
                 continue
             with suppress(ValueError):  # the variable has no value yet
                 read, write = partial(getattr, cell, "cell_contents"), partial(setattr, cell, "cell_contents")

@@ -1,7 +1,4 @@
-"""Unpacks untrusted archives: no file can land outside the target folder.
-
-Python 3.11.4 and newer have such a filter for tar. Debian 12 has 3.11.2, so this module checks by the same rules.
-"""
+"""Unpacks untrusted archives: no file can land outside the target folder."""
 
 from __future__ import annotations
 
@@ -9,11 +6,11 @@ import lzma
 import os
 import shutil
 import stat
-import subprocess
 import tarfile
 import tempfile
 import zipfile
 import zlib
+from compression.zstd import ZstdError
 from pathlib import Path
 
 from capsize.errors import AdapterError
@@ -41,7 +38,7 @@ def unpack_file(path: Path, work: Path) -> None:
                 unpack(tar, work)
         elif path.parent != work:
             shutil.copy(path, work)
-    except (zipfile.BadZipFile, tarfile.TarError, OSError, EOFError, zlib.error, lzma.LZMAError) as error:
+    except (zipfile.BadZipFile, tarfile.TarError, OSError, EOFError, zlib.error, lzma.LZMAError, ZstdError) as error:
         reason = str(error).partition("\n")[0].rstrip(":")
         raise AdapterError(f"cannot unpack {path.name}: {reason}") from None
 
@@ -56,15 +53,7 @@ def _unpack_deb(path: Path, work: Path) -> None:
             if not name.startswith(b"data.tar"):
                 file.seek(size + size % 2, os.SEEK_CUR)
                 continue
-            if name.endswith(b".zst") and shutil.which("dpkg-deb"):  # Ubuntu's; Python reads zstd only from 3.14 on
-                argv = ["dpkg-deb", "--fsys-tarfile", str(path.absolute())]
-                done = subprocess.run(argv, stdout=data, stderr=subprocess.PIPE, text=True, check=False)
-                if done.returncode:
-                    raise tarfile.ReadError(done.stderr)
-            elif name.endswith(b".zst") and not hasattr(tarfile.TarFile, "zstopen"):
-                raise tarfile.ReadError("it is packed with zstd, which needs dpkg-deb or Python 3.14")
-            else:
-                data.write(file.read(size))
+            data.write(file.read(size))
             data.seek(0)
             with tarfile.open(fileobj=data) as tar:
                 unpack(tar, work, leave_out=True)  # skip the links to absolute paths
@@ -77,15 +66,7 @@ def unpack(tar: tarfile.TarFile, target: Path, *, leave_out: bool = False) -> No
 
     Devices, pipes and members that point outside raise tarfile.TarError, or are skipped with `leave_out`.
     """
-    if hasattr(tarfile, "data_filter"):
-        tar.extractall(target, filter=_within if leave_out else "data")
-        return
-    for member in tar:  # check each member after extracting the one before: it may be a link
-        problem = _problem(member, target)
-        if not problem:
-            tar.extract(_as_ours(member), target)
-        elif not leave_out:
-            raise tarfile.ExtractError(f"{member.name!r} {problem}")
+    tar.extractall(target, filter=_within if leave_out else "data")
 
 
 def _within(member: tarfile.TarInfo, path: str) -> tarfile.TarInfo | None:
@@ -93,31 +74,3 @@ def _within(member: tarfile.TarInfo, path: str) -> tarfile.TarInfo | None:
         return tarfile.data_filter(member, path)
     except tarfile.FilterError:
         return None
-
-
-def _holds(folder: Path, path: Path) -> bool:
-    """Return whether `path` is inside `folder` after resolving links."""
-    return path.resolve().is_relative_to(folder.resolve())
-
-
-def _problem(member: tarfile.TarInfo, target: Path) -> str:
-    """Return why a member must not be extracted; "" if it may."""
-    if not (member.isfile() or member.isdir() or member.issym() or member.islnk()):
-        return "is not a file, folder or link"
-    if Path(member.name).is_absolute() or not _holds(target, target / member.name):
-        return "would land outside the folder"
-    if member.issym() or member.islnk():
-        beside = (target / member.name).parent if member.issym() else target
-        if Path(member.linkname).is_absolute() or not _holds(target, beside / member.linkname):
-            return "is a link to a path outside the folder"
-    if member.islnk() and not (target / member.linkname).is_file():
-        return "is a hard link to a missing file"
-    return ""
-
-
-def _as_ours(member: tarfile.TarInfo) -> tarfile.TarInfo:
-    """Return the member owned by and accessible to this user, without set-user-ID and similar bits."""
-    runs = member.isdir() or bool(member.mode & 0o100)
-    member.mode = (member.mode & (0o755 if runs else 0o644)) | (0o700 if runs else 0o600)
-    member.uid, member.gid, member.uname, member.gname = os.getuid(), os.getgid(), "", ""
-    return member

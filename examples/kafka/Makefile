@@ -1,4 +1,4 @@
-# The jars, and a Java runtime that goes with them to the nodes. Needs a JDK (17 or newer) and Maven.
+# The jars, and a Java runtime that goes with them to the nodes. Needs JDK 25 and Maven.
 all: target/lib target/java
 
 target/lib: pom.xml

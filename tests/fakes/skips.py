@@ -9,7 +9,6 @@ import pytest
 
 ALLOWED = (
     "the histories of other projects are not in",  # they are not ours to publish
-    "this Python has no filter",  # Debian 12 has Python 3.11.2
     "other processors need llvmlite",  # the test is about x86_64
     "consul is not installed",  # these five are for long tests, and Debian 12 has no package that fits
     "mongod is not installed",

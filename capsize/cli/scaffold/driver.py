@@ -14,7 +14,7 @@ CORES = {
     "go": ("main.go", "go build -o driver .", "./driver"),
     "rust": ("src/main.rs", "cargo build --release", "target/release/driver"),
     "java": ("Driver.java", "javac *.java", "java Driver"),
-    "c": ("driver.c", "cc -O2 -o driver driver.c", "./driver"),
+    "c": ("driver.c", "cc -std=gnu23 -O2 -o driver driver.c", "./driver"),
     "python": ("core.py", "", "python3 core.py"),
 }
 """Language -> the file to change, the command that builds the driver, and the command that starts it."""

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import io
 import re
-import sys
 from collections.abc import Callable
 from functools import lru_cache
 from importlib import import_module
@@ -22,9 +21,7 @@ _MODULES = {
     re.compile(rb"\x1f\x8b"): "gzip",
     re.compile(rb"\xfd7zXZ\0"): "lzma",
     re.compile(rb"BZh[1-9](?:1AY&SY|\x17rE8P\x90)"): "bz2",
-    re.compile(rb"\x28\xb5\x2f\xfd|[\x50-\x5f]\x2a\x4d\x18"): (
-        "compression.zstd" if sys.version_info >= (3, 14) else "backports.zstd"
-    ),
+    re.compile(rb"\x28\xb5\x2f\xfd|[\x50-\x5f]\x2a\x4d\x18"): "compression.zstd",
 }
 
 

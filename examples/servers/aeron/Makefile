@@ -1,4 +1,4 @@
-# The jars, and a Java runtime that goes with them to the nodes. Needs a JDK (17 or newer) and Maven.
+# The jars, and a Java runtime that goes with them to the nodes. Needs JDK 25 and Maven.
 all: target/1.51.0/server.jar target/1.47.4/server.jar target/java
 
 target/%/server.jar: pom.xml $(wildcard src/main/java/*.java)
@@ -6,6 +6,6 @@ target/%/server.jar: pom.xml $(wildcard src/main/java/*.java)
 
 target/java:
 	rm -rf $@.new
-	jlink --add-modules java.se,jdk.unsupported --strip-debug --no-header-files --no-man-pages --compress=2 --output $@.new
+	jlink --add-modules java.se,jdk.unsupported --strip-debug --no-header-files --no-man-pages --compress=zip-6 --output $@.new
 	$@.new/bin/java -Xshare:dump >/dev/null  # it starts in half the time
 	mv $@.new $@

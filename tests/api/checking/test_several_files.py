@@ -12,7 +12,7 @@ import subprocess
 import sys
 from collections.abc import Callable
 from contextlib import suppress
-from importlib import import_module
+from compression import zstd
 from pathlib import Path
 
 import pytest
@@ -23,8 +23,7 @@ from capsize.history.formats import compressed
 
 Capture = pytest.CaptureFixture[str]
 STALE = "op,value,start,end\nput,1,1,2\nput,2,3,4\nget,1,5,6\n"
-ZSTD = import_module("compression.zstd" if sys.version_info >= (3, 14) else "backports.zstd")
-PACKERS = {"gz": gzip.compress, "xz": lzma.compress, "bz2": bz2.compress, "zst": ZSTD.compress}
+PACKERS = {"gz": gzip.compress, "xz": lzma.compress, "bz2": bz2.compress, "zst": zstd.compress}
 
 
 @pytest.fixture(autouse=True)
@@ -90,7 +89,7 @@ def test_zstd_may_have_its_largest_window(capsys: Capture) -> None:
 
 @pytest.mark.slow
 def test_a_file_that_unpacks_to_a_terabyte_is_refused_within_little_memory() -> None:
-    Path("log.zst").write_bytes(ZSTD.compress(STALE.encode()) + ZSTD.compress(b"get,1,5,6\n" * 10**7) * 1000)
+    Path("log.zst").write_bytes(zstd.compress(STALE.encode()) + zstd.compress(b"get,1,5,6\n" * 10**7) * 1000)
     command = f"ulimit -v 1000000; ulimit -t 30; exec {sys.executable} -m capsize check log.zst"
     done = subprocess.run(["sh", "-c", command], capture_output=True, text=True, check=False)
     assert (done.returncode, "unpacks to more than" in done.stderr) == (255, True), done.stderr

@@ -106,8 +106,8 @@ def test_runtimes_come_from_their_makers_too(shelf: Shelf, monkeypatch: pytest.M
     body = packed(**{"bin/node": PROGRAM, "bin/java": PROGRAM, "go/bin/go": PROGRAM})
     publish(shelf, f"{node}/SHASUMS256.txt", f"{node}/node-v{toolchains.NODE}-linux-arm64.tar.gz", body)
     assert toolchains.node_js().read_bytes() == PROGRAM
-    java = "/github.com/adoptium/temurin17-binaries/releases/download/jdk-17.0.21%2B9"
-    java += "/OpenJDK17U-jre_aarch64_linux_hotspot_17.0.21_9.tar.gz"
+    java = "/github.com/adoptium/temurin25-binaries/releases/download/jdk-25.0.3%2B9"
+    java += "/OpenJDK25U-jre_aarch64_linux_hotspot_25.0.3_9.tar.gz"
     publish(shelf, f"{java}.sha256.txt", java, body)
     assert (toolchains.java_runtime() / "bin/java").read_bytes() == PROGRAM
     go = f"/dl.google.com/go/go{toolchains.GO}.{toolchains.this_machine().name}.tar.gz"  # it runs on the controller

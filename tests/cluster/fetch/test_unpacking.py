@@ -1,4 +1,4 @@
-"""An archive from elsewhere lands in its folder or not at all, on every Python 3.11 too."""
+"""An archive from elsewhere lands in its folder or not at all."""
 
 from __future__ import annotations
 
@@ -9,21 +9,6 @@ from pathlib import Path
 import pytest
 
 from capsize.cluster.fetch.unpacking import unpack
-
-
-@pytest.fixture(params=["with Python's filter", "as on 3.11.2"])
-def python(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
-    if request.param == "as on 3.11.2":
-        monkeypatch.setattr(tarfile.TarFile, "extraction_filter", lambda _, member, __: member, raising=False)
-        monkeypatch.delattr(tarfile, "data_filter", raising=False)
-        before = tarfile.TarFile.extractall
-
-        def extractall(self: tarfile.TarFile, path: str = ".", members: object = None, *, numeric_owner: bool = False):
-            return before(self, path, members, numeric_owner=numeric_owner)
-
-        monkeypatch.setattr(tarfile.TarFile, "extractall", extractall)
-    elif not hasattr(tarfile, "data_filter"):
-        pytest.skip("this Python has no filter")
 
 
 def member(name: str, *, type: bytes = tarfile.REGTYPE, link: str = "", mode: int = 0o644) -> tarfile.TarInfo:
@@ -57,7 +42,6 @@ BAD = {
 }
 
 
-@pytest.mark.usefixtures("python")
 def test_files_folders_and_links_inside_are_unpacked_as_ours(tmp_path: Path) -> None:
     with archive(*GOOD) as tar:
         unpack(tar, tmp_path / "into")
@@ -69,7 +53,6 @@ def test_files_folders_and_links_inside_are_unpacked_as_ours(tmp_path: Path) -> 
     assert log.stat().st_uid == tmp_path.stat().st_uid
 
 
-@pytest.mark.usefixtures("python")
 @pytest.mark.parametrize("bad", BAD.values(), ids=BAD.keys())
 def test_what_points_outside_or_is_no_file_is_refused_or_left_out(bad: list[tarfile.TarInfo], tmp_path: Path) -> None:
     (tmp_path / "outside").write_text("not theirs")
@@ -81,7 +64,6 @@ def test_what_points_outside_or_is_no_file_is_refused_or_left_out(bad: list[tarf
     assert sorted(path.name for path in tmp_path.iterdir()) == ["into", "outside"]
 
 
-@pytest.mark.usefixtures("python")
 def test_nothing_goes_out_through_a_link_that_was_unpacked_before(tmp_path: Path) -> None:
     (tmp_path / "into").mkdir()
     (tmp_path / "into" / "way").symlink_to(tmp_path)

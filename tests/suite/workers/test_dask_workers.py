@@ -55,7 +55,7 @@ class Leaves:
 def two(said: list[str]) -> Iterator[DaskWorkers]:
     import dask
 
-    # A killed worker takes long to come back on a busy machine. The profiler can halt Python 3.11 (cpython#106883).
+    # A killed worker takes long to come back on a busy machine.
     settings = {"distributed.deploy.lost-worker-timeout": "5 minutes", "distributed.worker.profile.enabled": False}
     with (
         dask.config.set(settings),

@@ -7,7 +7,7 @@ jobs:
     steps:
       - uses: actions/checkout@v7
       - uses: actions/setup-python@v7
-        with: {python-version: "3.12"}
+        with: {python-version: "3.14"}
       - run: pip install "@SOURCE@"
 @COMPOSE@      - run: capsize run --system @FOLDER@/system.toml   # a test for each rule of Raft; writes a summary to the page of this job
       - run: capsize replay @FOLDER@/findings   # fixed bugs: capsize shrink RUN --out @FOLDER@/findings/NAME.json

@@ -4,7 +4,7 @@ DRIVER = driver
 FOUND = $(LIBRARY)/usr/lib/$(shell $(CC) -print-multiarch)
 
 $(DRIVER): driver.c map.h message.h protocol.h $(LIBRARY)
-	$(CC) -O2 -Wall -Wextra -I$(LIBRARY)/usr/include -o $@ driver.c -L$(FOUND) -lraft -Wl,-rpath,$(abspath $(FOUND))
+	$(CC) -std=gnu23 -O2 -Wall -Wextra -I$(LIBRARY)/usr/include -o $@ driver.c -L$(FOUND) -lraft -Wl,-rpath,$(abspath $(FOUND))
 
 $(LIBRARY):
 	mkdir -p $@.new && cd $@.new && apt-get download libraft-dev libraft2
