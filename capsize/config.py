@@ -13,13 +13,11 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, fields, is_dataclass
 from functools import partial
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from capsize.credentials import THEN, note_options, note_settings, refuse_masked
 from capsize.errors import StoreError, UsageError, no_such
 from capsize.masking import add_public, masked
-
-T = TypeVar("T")
 
 BACKENDS = ("auto", "docker", "local", "ssh")
 DISKS = ("auto", "ext4", "fuse", "plain")
@@ -62,7 +60,7 @@ class Option:
     """The accepted values; any if empty."""
 
 
-def option(default: T, help: str, **more: Any) -> T:
+def option[T](default: T, help: str, **more: Any) -> T:
     """Return a dataclass field that is also a command-line option; `more` are fields of `Option`."""
     return field(default=default, metadata={"option": Option(help, **more)})
 

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 
 
 @contextmanager
-def uncollected(*, leaves_cycles: bool = False) -> Generator[None, None, None]:
+def uncollected(*, leaves_cycles: bool = False) -> Generator[None]:
     """Switch the search for garbage cycles off during the `with` block, or during a decorated function.
 
     With `leaves_cycles`, the new objects are searched once at the end. Otherwise their cycles may never be freed.

@@ -12,9 +12,8 @@ import queue
 import threading
 import time
 from collections.abc import Callable, Generator, Iterable, Iterator
-from typing import Self, TypeVar
+from typing import Self
 
-T = TypeVar("T")
 Pause = float | Callable[[], float]
 """Seconds, or a function that returns them for each pause."""
 
@@ -129,7 +128,7 @@ class Waiter:
                     return False
         return True
 
-    def result_of(
+    def result_of[T](
         self, condition: Callable[[], T], timeout_s: float, reason: str, *, every_s: Pause = POLL_S
     ) -> T | None:
         """Like `until`, but return the first true result of `condition`; None after the timeout, or if cancelled.
@@ -163,7 +162,7 @@ class Waiter:
         return True
 
     @contextlib.contextmanager
-    def measure(self, reason: str) -> Generator[None, None, None]:
+    def measure(self, reason: str) -> Generator[None]:
         """Record the time of a block that waits in another way, such as for the answer of a node."""
         began_s, total_before_s = self.now_s(), self.times.thread_total_s
         try:
@@ -174,7 +173,7 @@ class Waiter:
                 self.times.add(reason, self.now_s() - began_s - nested_s)
 
     @contextlib.contextmanager
-    def _alarm(self) -> Generator[Alarm, None, None]:
+    def _alarm(self) -> Generator[Alarm]:
         alarm, waiters = Alarm(), (self, *self._ancestors)
         try:
             for waiter in waiters:

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol
 
 from capsize.checker.budget import Budget
 from capsize.errors import CapsizeError, HistoryError, UsageError, in_words, line_of
@@ -20,8 +20,6 @@ from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 
 if TYPE_CHECKING:
     from capsize.history.cluster.rollbacks import Rollback
-
-F = TypeVar("F", bound=Callable[..., Any])
 
 
 class Checker(Protocol):
@@ -129,7 +127,7 @@ def takes_rollbacks(checker: object) -> bool:
     return getattr(checker, "takes_rollbacks", False) is True
 
 
-def holds_across_rollbacks(function: F) -> F:
+def holds_across_rollbacks[F: Callable[..., Any]](function: F) -> F:
     """Mark a function that checks each answer by itself, so that it does not matter which writes were lost."""
     vars(function)["takes_rollbacks"] = True
     return function

@@ -8,13 +8,12 @@ import reprlib
 from abc import ABC, abstractmethod
 from collections.abc import Callable
 from concurrent.futures import Future
-from typing import Any, TypeVar
+from typing import Any
 
 from capsize.cluster.agent.spare_threads import run_in_thread
 from capsize.errors import AdapterError, in_words
 from capsize.history.operation import Invocation, Reply
 
-T = TypeVar("T")
 GRACE_S = 1.0
 """A client counts as stuck if it exceeds its own timeout by this much."""
 
@@ -106,7 +105,7 @@ class BoundedClient(Client):
         with contextlib.suppress(Exception):  # the client may never have been open
             self.within(0.0, self._client.close)
 
-    def within(self, seconds: float, call: Callable[[], T]) -> T:
+    def within[T](self, seconds: float, call: Callable[[], T]) -> T:
         """Return the result of `call`; raises TimeoutError if it takes longer than `seconds` plus `GRACE_S`."""
         answer = in_background("client", call)
         try:
@@ -117,7 +116,7 @@ class BoundedClient(Client):
             raise TimeoutError(f"the client did not return within {seconds + GRACE_S:.1f} s") from None
 
 
-def in_background(name: str, call: Callable[[], T]) -> Future[T]:
+def in_background[T](name: str, call: Callable[[], T]) -> Future[T]:
     """Run `call` in a daemon thread. Python waits for the threads of a pool when it exits, but not for this one.
 
     The thread sees the caller's context variables.

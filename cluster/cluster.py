@@ -14,7 +14,6 @@ from concurrent.futures import TimeoutError as FutureTimeout
 from dataclasses import dataclass
 from itertools import pairwise
 from pathlib import Path
-from typing import TypeVar
 
 from capsize.cluster.agent.no_proxy import no_proxy_for
 from capsize.cluster.agent.process_table import boot_id
@@ -41,7 +40,6 @@ from capsize.trace.logs.last_error import from_last_error, last_error
 from capsize.waiter import Waiter
 
 log = logging.getLogger(__name__)
-T = TypeVar("T")
 READY_PROCESS = 10**9
 FOUNDING_S = 30.0
 """How long a single founder may take to accept a write."""
@@ -122,7 +120,7 @@ class Cluster:
         return self.then if self.then is not None and node.name in self.upgraded else self.system
 
     # -- many nodes at once ----------------------------------------------------------------------------------
-    def at_once(self, action: Callable[[Node], T]) -> dict[str, T | Exception]:
+    def at_once[T](self, action: Callable[[Node], T]) -> dict[str, T | Exception]:
         """Run `action` on all nodes in parallel; return each node's result or error.
 
         It does not raise the errors: a fault that succeeded on two of three nodes must still be healed on all.
@@ -396,7 +394,7 @@ class Cluster:
 
         try:
             client.within(client.start_s + 2 * client.timeout_s, attempt)
-        except (AdapterError, UsageError):  # a bug in the adapter, or a wrong option: waiting does not help
+        except AdapterError, UsageError:  # a bug in the adapter, or a wrong option: waiting does not help
             raise
         except Exception as error:  # a client may raise anything: the node is not ready yet
             return error
@@ -548,7 +546,7 @@ class Cluster:
         try:
             log = f"{node.log_dir}/{self.command(node).log}"
             return masked(node.run(["tail", "-c", str(LOG_END), log]).out, Reach.PROSE)
-        except (CapsizeError, OSError):
+        except CapsizeError, OSError:
             return ""
 
     # -- taking it down --------------------------------------------------------------------------------------

@@ -62,7 +62,7 @@ class Transcript:
             return last if all(exchange.replies for exchange in earlier) else None
 
     @contextlib.contextmanager
-    def sending(self, *, may_continue: bool = True) -> Generator[None, None, None]:
+    def sending(self, *, may_continue: bool = True) -> Generator[None]:
         """Attribute the requests of the block to one send. A client that hangs beyond the block sends nothing more.
 
         Without `may_continue`, the workload's client can make no request after those of the earlier sends.

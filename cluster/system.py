@@ -510,7 +510,7 @@ def number(options: Mapping[str, Any], name: str, default: int, *, least: int, m
     value = options.get(name, default)
     try:
         whole = int(value)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         raise UsageError(f"--opt {name}: {value!r} is not a whole number; expected {least} to {most}") from None
     if not least <= whole <= most:
         raise UsageError(f"--opt {name}: {whole} is out of range; expected {least} to {most}")

@@ -102,7 +102,7 @@ class Installation:
         self._steps: list[tuple[tuple[Any, ...], Completed | None]] = []
 
     @contextlib.contextmanager
-    def recording(self) -> Generator[None, None, None]:
+    def recording(self) -> Generator[None]:
         """Record what is uploaded to the node, and run on it, in this block."""
         real_upload, real_run = self._node.upload, self._node.run
 
@@ -142,7 +142,7 @@ class Installation:
 
 
 @contextlib.contextmanager
-def _replaced(node: Node, **methods: object) -> Generator[None, None, None]:
+def _replaced(node: Node, **methods: object) -> Generator[None]:
     """Replace methods of the node itself: adapters recognise a node by its identity, so a copy would not do."""
     vars(node).update(methods)
     try:

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from capsize.cluster.agent.results import PowerCut
 from capsize.cluster.groups import KnownGroups
@@ -23,8 +23,6 @@ from capsize.nemesis.state.links import Errors as Errors
 from capsize.nemesis.state.links import Links
 from capsize.nemesis.state.quorum import Quorum
 from capsize.waiter import Waiter
-
-N = TypeVar("N")
 
 
 def _nothing(active: ActiveFaults, node: Node) -> None:
@@ -91,7 +89,7 @@ class ActiveFaults(Holds):
         """Return the node called `name`."""
         return self._nodes[name]
 
-    def notes(self, kind: type[N]) -> N:
+    def notes[N](self, kind: type[N]) -> N:
         """Return this cluster's object of the class `kind`, in which a family of faults keeps its own notes."""
         with self._lock:
             notes = self._notes.setdefault(kind, kind())

@@ -372,7 +372,7 @@ class ClusterAdmin:
         self._cluster.emptied.difference_update(names)
 
     @contextlib.contextmanager
-    def without_clients(self) -> Generator[None, None, None]:
+    def without_clients(self) -> Generator[None]:
         """Let the requests of all clients fail in this block; after an error, for good."""
         self._cluster.is_restoring = True
         yield

@@ -9,7 +9,7 @@ import json
 import random
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, fields, replace
-from typing import Any, TypeVar
+from typing import Any
 
 from capsize.config import SchedulePattern, is_given
 from capsize.errors import CapsizeError, UsageError, no_such
@@ -39,7 +39,6 @@ from capsize.nemesis.trigger import (
 )
 from capsize.seed import stream
 
-T = TypeVar("T")
 Kinds = Sequence[type[Fault]]
 USUAL = SchedulePattern()
 INTERVAL_S = {"overlap": 8.0, "turns": 5.0, "storm": 8.0, "bursts": 12.0, "swarm": 2.0, "brisk": 0.7}
@@ -251,7 +250,7 @@ def _bursts(seed: int, kinds: Kinds, time_limit_s: float, interval_s: float, pat
     return steps
 
 
-def swarmed(rng: random.Random, kinds: Sequence[T], longest: float) -> list[T]:
+def swarmed[T](rng: random.Random, kinds: Sequence[T], longest: float) -> list[T]:
     """Return the faults of one swarm run: at most `longest`, at least an eighth of that.
 
     Each run omits some kinds and gives the others random weights. An omitted kind cannot hide the effects of others,

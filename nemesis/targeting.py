@@ -155,7 +155,7 @@ class Targeting:
         return None
 
     @contextmanager
-    def _planned(self, until_ns: int) -> Generator[Plan | None, None, None]:
+    def _planned(self, until_ns: int) -> Generator[Plan | None]:
         """Choose the targets, and reserve them until the end; None if the fault was skipped."""
         if not self.fault.is_outage:
             self.shared.had_turn.add(self.step.kind)

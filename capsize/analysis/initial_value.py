@@ -36,7 +36,7 @@ def first_value(history: History, model: Model[Any] | None) -> str:
     try:
         text = json.dumps(common[0])
         return text if same(freeze(json.loads(text)), common[0]) else ""
-    except (TypeError, ValueError):  # --model cannot express this value
+    except TypeError, ValueError:  # --model cannot express this value
         return ""
 
 

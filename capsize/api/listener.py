@@ -40,7 +40,7 @@ class Listener:
 
 
 @contextmanager
-def called_by(listener: Listener) -> Generator[None, None, None]:
+def called_by(listener: Listener) -> Generator[None]:
     """Make the block behave like a library, unless the caller is the command line.
 
     Log records go only to the program's own handlers. A signal that capsize caught in order to clean up is raised

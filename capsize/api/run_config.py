@@ -6,7 +6,7 @@ import os
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import Field, fields, is_dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypedDict, TypeVar, cast
+from typing import TYPE_CHECKING, Any, TypedDict, cast
 
 from capsize.api.arguments import AnyPath, Names, Pairs, comma_separated, fault_list, pair_list
 from capsize.class_loader import name_of
@@ -15,7 +15,6 @@ from capsize.errors import UsageError, no_such
 if TYPE_CHECKING:  # `check` needs no config
     from capsize.config import RunConfig, Ssh
 
-T = TypeVar("T")
 
 MAX_SEED = 999_999
 """Random seeds are short, so that people can read them out."""
@@ -122,7 +121,7 @@ def option_fields(config: Any) -> Iterator[Field[Any]]:
             yield item
 
 
-def config_from(config: type[T], given: Mapping[str, Any], derived: Mapping[str, Any] | None = None) -> T:
+def config_from[T](config: type[T], given: Mapping[str, Any], derived: Mapping[str, Any] | None = None) -> T:
     """Return a `config` from the values of its fields; missing and None values keep their defaults.
 
     `derived` values replace those of `given`, and do not make a field count as given.

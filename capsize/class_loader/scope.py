@@ -17,11 +17,7 @@ from functools import wraps
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from pathlib import Path
 from types import CodeType, ModuleType
-from typing import Any, ParamSpec, TypeVar
-
-P = ParamSpec("P")
-K = TypeVar("K")
-V = TypeVar("V")
+from typing import Any
 
 _importing = threading.RLock()
 
@@ -172,7 +168,7 @@ def current_scope() -> Scope:
     return _scopes[-1]
 
 
-def isolated(function: Callable[P, V]) -> Callable[P, V]:
+def isolated[**P, V](function: Callable[P, V]) -> Callable[P, V]:
     """Give each call of a function its own scope, and its own context variables, such as the rounding of `Decimal`."""
 
     def in_scope(*arguments: P.args, **keywords: P.kwargs) -> V:
@@ -193,7 +189,7 @@ def isolated(function: Callable[P, V]) -> Callable[P, V]:
     return call
 
 
-def once_per_call(function: Callable[[K], V], argument: K) -> V:
+def once_per_call[K, V](function: Callable[[K], V], argument: K) -> V:
     """Return `function(argument)`, which is computed once in each scope."""
     results = current_scope().results
     if (function, argument) not in results:

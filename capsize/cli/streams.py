@@ -82,7 +82,7 @@ class Stream:
 
 
 @contextlib.contextmanager
-def guarded() -> Generator[None, None, None]:
+def guarded() -> Generator[None]:
     """Guard stdout and stderr in this block; characters that their encoding lacks are escaped."""
     for number in (0, 1, 2):
         try:
@@ -102,7 +102,7 @@ def guarded() -> Generator[None, None, None]:
 
 
 @contextlib.contextmanager
-def adapters_print_to_stderr() -> Generator[Callable[[str], None], None, None]:
+def adapters_print_to_stderr() -> Generator[Callable[[str], None]]:
     """Redirect to stderr whatever an adapter, or a program that it starts, prints to stdout in this block.
 
     Yields the function that prints the command's own answer, which still goes to stdout.

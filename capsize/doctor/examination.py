@@ -156,7 +156,7 @@ def _examine(
         log(result)
 
     @contextmanager
-    def new_hosts(label: str) -> Generator[Backend, None, None]:
+    def new_hosts(label: str) -> Generator[Backend]:
         backend = make_backend(label)
         try:
             yield backend
@@ -237,7 +237,7 @@ def _examine(
 @contextmanager
 def _logs_kept_if_interrupted(
     cluster: ExaminedCluster, logs: Path | None, interruption: Interruption
-) -> Generator[None, None, None]:
+) -> Generator[None]:
     """A user who ends a check that hangs wants to see why it did."""
     try:
         yield

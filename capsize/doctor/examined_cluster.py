@@ -8,7 +8,6 @@ import signal
 import time
 from collections.abc import Callable, Generator, Iterable
 from contextlib import ExitStack, contextmanager, suppress
-from typing import TypeVar
 
 from capsize.cluster.agent.polling import attempts
 from capsize.cluster.backends.backend import Backend
@@ -24,7 +23,6 @@ from capsize.history.unknown_replies import unknown_reply
 from capsize.run.clients.sent import Sent
 from capsize.run.clients.worker import Worker
 
-T = TypeVar("T")
 FIXED_KEY = "capsize-doctor"
 """Written in every examination, so that a later one can find old data under it."""
 READY_S = 60.0
@@ -36,12 +34,12 @@ TRIES = 3
 """How often a step is tried that an election or a busy machine can spoil. A mistake of the adapter spoils every try."""
 
 
-def tried(step: Callable[[], T]) -> T:
+def tried[T](step: Callable[[], T]) -> T:
     """Return the result of `step`, which may raise in all but the last of `TRIES`. An AdapterError is final."""
     for _ in range(TRIES - 1):
         try:
             return step()
-        except (AdapterError, Declined):
+        except AdapterError, Declined:
             raise
         except Exception:  # a client may raise anything
             continue

@@ -70,7 +70,7 @@ def _grown(shrunk: Trial, testbed: SimulatedCore, seed: int, *, with_new_faults:
 
 def run_fresh_seeds(
     reproducer: SimulatedReproducer, testbed: SimulatedCore, workers: Workers, start: int = 0
-) -> Generator[TrialResult, None, None]:
+) -> Generator[TrialResult]:
     """Yield the results of `fresh_trials` in order. Raises EndedEarly after a signal."""
     trials = islice(fresh_trials(reproducer, testbed, start), MAX_TRIES - start)
     return in_groups(testbed.execute_all, trials, GROUP_SIZE, workers, waits=True)

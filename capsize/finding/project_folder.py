@@ -11,7 +11,7 @@ from capsize.class_loader.scope import is_of_other_project
 
 
 @contextlib.contextmanager
-def in_project(folder: Path) -> Generator[None, None, None]:
+def in_project(folder: Path) -> Generator[None]:
     """Let relative paths and `module:Class` start at this absolute path."""
     shadowed = {name for name in list(sys.modules) if "." not in name and is_of_other_project(name, folder)}
     for name in list(sys.modules):

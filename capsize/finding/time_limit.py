@@ -16,7 +16,7 @@ POLL_S = 0.2
 
 
 @contextmanager
-def time_limit(seconds: float, workers: Workers) -> Generator[Interruption, None, None]:
+def time_limit(seconds: float, workers: Workers) -> Generator[Interruption]:
     """Yield an interruption that a signal or the end of the time sets. Both also end the runs that are under way."""
     thread, left = threading.get_ident(), threading.Event()
     with interruptible() as interruption:

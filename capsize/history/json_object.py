@@ -5,9 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Mapping
 from functools import cache
-from typing import Any, TypeVar, get_type_hints
-
-T = TypeVar("T")
+from typing import Any, get_type_hints
 
 
 class JsonObject(dict[str, Any]):
@@ -35,7 +33,7 @@ class JsonObject(dict[str, Any]):
     def child(self, name: str) -> JsonObject:
         return JsonObject.of(self.get(name))
 
-    def read(self, kind: type[T], **given: Any) -> T:
+    def read[T](self, kind: type[T], **given: Any) -> T:
         """Return a dataclass. Each field that is not `given` is read under its own name, by its type."""
         stored = {name: _READERS[hint](self, name) for name, hint in _hints(kind).items() if name not in given}
         return kind(**stored, **given)

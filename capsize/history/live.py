@@ -42,7 +42,7 @@ class LiveView:
             return self._history.read()
 
     @contextlib.contextmanager
-    def timeline(self, group: str | None = None) -> Generator[Timeline, None, None]:
+    def timeline(self, group: str | None = None) -> Generator[Timeline]:
         """Yield the faults, phases, leaders and statuses until now, of the cluster or of one Raft group.
 
         Other threads add to the timeline after the block, and are held up during it: do not wait there.

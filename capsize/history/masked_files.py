@@ -22,7 +22,7 @@ def mask_files(path: Path) -> None:
         if file.is_file() and not file.is_symlink():
             try:
                 _mask_file(file, is_packed=file.suffix == ".gz")
-            except (EOFError, zlib.error, gzip.BadGzipFile):  # a log whose rotation was cut short cannot be searched
+            except EOFError, zlib.error, gzip.BadGzipFile:  # a log whose rotation was cut short cannot be searched
                 file.unlink()
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 import numpy as np
 import numpy.typing as npt
@@ -135,6 +135,3 @@ class Recording:
     def with_columns(self, **columns: Any) -> Self:
         """Return a copy in which these columns are replaced."""
         return replace(self, columns=replace(self.columns, **columns))
-
-
-AnyRecording = TypeVar("AnyRecording", bound=Recording)

@@ -48,7 +48,7 @@ MAX_TEST_NAME = 80
 
 
 @contextmanager
-def store_errors(path: Path, doing: str) -> Generator[None, None, None]:
+def store_errors(path: Path, doing: str) -> Generator[None]:
     """Turn an OSError about `path` into a StoreError with the failed action and advice."""
     try:
         yield
@@ -136,7 +136,7 @@ def link_latest(folder: Path) -> None:
 
 
 @contextmanager
-def logged_to(folder: Path) -> Generator[None, None, None]:
+def logged_to(folder: Path) -> Generator[None]:
     """Write capsize's log to `capsize.log` in `folder` during the block. Raises StoreError if that fails."""
     import logging
 

@@ -4,11 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
-from typing import TypeVar
 
 from capsize.seed import stream
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,7 +20,7 @@ class Slot:
         """Return the slot with another number, for a deck that not every trial uses."""
         return replace(self, number=number)
 
-    def deal(self, cards: Sequence[T], deck: str) -> T:
+    def deal[T](self, cards: Sequence[T], deck: str) -> T:
         """Return its card of a deck that is shuffled anew whenever it is used up.
 
         >>> sorted(Slot(1, number, 7).deal("abc", "letters") for number in range(3, 6))

@@ -158,7 +158,7 @@ def claim_folder(root: Path, name: str, asked: Mapping[str, Any], seconds: float
 
 
 @contextlib.contextmanager
-def _locked(folder: Path) -> Generator[None, None, None]:
+def _locked(folder: Path) -> Generator[None]:
     """Lock a folder during the block, if its file system can."""
     handle = os.open(folder, os.O_RDONLY)
     try:

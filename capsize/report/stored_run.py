@@ -94,7 +94,7 @@ class StoredRun:
 
         try:
             return opening_with(find_root_cause(self.verdict), self.facts.text(FINDING))
-        except (ArithmeticError, AttributeError, LookupError, TypeError, ValueError):
+        except ArithmeticError, AttributeError, LookupError, TypeError, ValueError:
             return RootCause((Problem("", self.verdict.anomalies),), "")
 
 

@@ -418,7 +418,7 @@ class ClusterRun:
             return check_run(self.record.folder, self.plan.workload, self.log, on_verdict)
 
     @contextlib.contextmanager
-    def advise_on_errors(self) -> Generator[None, None, None]:
+    def advise_on_errors(self) -> Generator[None]:
         """Add to each error in this block how to check what was recorded so far."""
         try:
             yield
@@ -429,7 +429,7 @@ class ClusterRun:
             raise advice from error
 
     @contextlib.contextmanager
-    def surviving_bugs(self) -> Generator[None, None, None]:
+    def surviving_bugs(self) -> Generator[None]:
         """End the run early if capsize itself fails in this block. The run is still checked, but cannot be valid.
 
         Errors of the user's code, the backend or the store are raised, after the nodes' logs have been collected.

@@ -80,7 +80,7 @@ class Interruption(threading.Event):  # noqa: TID251 (campaigns wait for it outs
             self._outer.end(by)
 
     @contextmanager
-    def postponed(self) -> Generator[None, None, None]:
+    def postponed(self) -> Generator[None]:
         """Protect this block, a clean-up, from signals. One that comes meanwhile is raised at its end."""
         gentle, self.gentle, came_before = self.gentle, True, self.is_set()
         try:
@@ -92,7 +92,7 @@ class Interruption(threading.Event):  # noqa: TID251 (campaigns wait for it outs
 
 
 @contextmanager
-def watching() -> Generator[Interruption, None, None]:
+def watching() -> Generator[Interruption]:
     """Yield an interruption that is set if a signal ends an `interruptible` block inside this one."""
     here = threading.get_ident()
     outer = innermost.get(here)
@@ -107,7 +107,7 @@ def watching() -> Generator[Interruption, None, None]:
 
 
 @contextmanager
-def interruptible() -> Generator[Interruption, None, None]:
+def interruptible() -> Generator[Interruption]:
     """Handle the ending signals in this block. In other threads than the main one, use `innermost`."""
     caught = ENDING_SIGNALS if threading.current_thread() is threading.main_thread() else ()
     with watching() as interruption:

@@ -35,11 +35,11 @@ STOPPED_RATE = 1e-9
 """The speed of a clock that stands still. With 0, no time could be computed for its next tick."""
 FAILPOINT_BEFORE = {"write": "before_append", "send": "before_send", "reply": "before_reply"}
 
-Events = Generator[Event, Answer, None]
+Events = Generator[Event, Answer]
 """Yields events for cores, and is sent their answers."""
 Wait = tuple[int, Callable[[], bool] | None]
 """Until when the world shall run, and a condition that ends the wait earlier."""
-Steps = Generator[Wait, None, None]
+Steps = Generator[Wait]
 """A part of a run: it acts on the world, and waits with `yield from world.until(…)`. `World.play` executes it."""
 PendingSync = tuple[SimulatedNode, int, int, int, int, Any, bool]
 """See `World._complete_sync`. A plain tuple, because runs create many."""

@@ -8,14 +8,11 @@ from concurrent.futures import Future
 from contextlib import closing
 from dataclasses import dataclass
 from itertools import islice
-from typing import Any, TypeVar
+from typing import Any
 
 from capsize.run.interrupts import EndedEarly, Interruption
 from capsize.suite.loop import turns
 from capsize.suite.workers import Call, Task, Workers
-
-GIVEN = TypeVar("GIVEN")
-RESULT = TypeVar("RESULT")
 
 
 @dataclass(slots=True)
@@ -25,14 +22,14 @@ class _Job:
     future: Future[Any] | None = None
 
 
-def in_order(
+def in_order[GIVEN, RESULT](
     task: Task[GIVEN, RESULT],
     given: Iterable[GIVEN],
     workers: Workers,
     interruption: Interruption | None = None,
     *,
     waits: bool = True,
-) -> Generator[RESULT, None, None]:
+) -> Generator[RESULT]:
     """Yield the result for each of `given`, or raise its error.
 
     An input is taken from `given` only when its job can start. After the interruption, the results of the jobs that
@@ -65,14 +62,14 @@ def in_order(
         raise EndedEarly(f"interrupted by {interruption.by}")
 
 
-def in_groups(
+def in_groups[GIVEN, RESULT](
     execute_all: Callable[[list[GIVEN]], list[RESULT]],
     given: Iterable[GIVEN],
     size: int,
     workers: Workers,
     *,
     waits: bool,
-) -> Generator[RESULT, None, None]:
+) -> Generator[RESULT]:
     """Like `in_order`, but a worker gets `size` inputs at once."""
     left = iter(given)
     groups = iter(lambda: list(islice(left, size)), list[GIVEN]())

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, wait
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 from capsize.run.interrupts import Interruption
 from capsize.suite.workers import Task, Workers
@@ -22,10 +22,7 @@ class Job(Protocol):
     def given(self) -> Any: ...
 
 
-J = TypeVar("J", bound=Job)
-
-
-class Supply(Protocol[J]):
+class Supply[J: Job](Protocol):
     """Chooses the jobs, keeps their results, and knows its limits."""
 
     def next_job(self, running: Sequence[J], /) -> J | None:
@@ -40,13 +37,13 @@ class Supply(Protocol[J]):
         """Show the progress, or save it. This is called a few times a second, except while a job runs in-process."""
 
 
-def play(supply: Supply[J], workers: Workers, interruption: Interruption) -> None:
+def play[J: Job](supply: Supply[J], workers: Workers, interruption: Interruption) -> None:
     """Run jobs until the supply has none left. After the interruption, only finish those that have begun."""
     for running in turns(supply.next_job, supply.finish, workers, interruption):
         supply.tick(running)
 
 
-def turns(
+def turns[J: Job](
     next_job: Callable[[Sequence[J]], J | None],
     finish: Callable[[J, Future[Any]], object],
     workers: Workers,

@@ -73,7 +73,7 @@ def _has_same_faults(config: RunConfig, folder: Path, earlier: StoredRun) -> boo
         before = RunConfig.from_json(earlier.facts.child("config"))
         if config.schedule:
             return Path(config.schedule).read_bytes() == (folder / SCHEDULE).read_bytes()
-    except (OSError, CapsizeError):
+    except OSError, CapsizeError:
         return False
     return _faults_of(before) == _faults_of(config)
 

@@ -8,15 +8,12 @@ from dataclasses import dataclass, field, replace
 from fnmatch import fnmatchcase
 from itertools import islice
 from pathlib import Path
-from typing import TypeVar
 
 from capsize.config import RunConfig
 from capsize.errors import UsageError, no_such
 from capsize.history import store
 from capsize.history.suite_record import Result, SuiteRecord
 from capsize.suite.listing import Listing, PlannedTest
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,7 +54,7 @@ class Selection:
                 )
         return selected
 
-    def share_of(self, items: Iterable[T]) -> Iterator[T]:
+    def share_of[T](self, items: Iterable[T]) -> Iterator[T]:
         """Deal the items out, and return those of the shard. Raises UsageError if it is invalid."""
         if self.shard is None:
             return iter(items)

@@ -75,7 +75,7 @@ def pytest_configure(config: pytest.Config) -> None:
 
 # -- fixtures ------------------------------------------------------------------------------------------------------
 @pytest.fixture
-def capsize(request: pytest.FixtureRequest) -> Generator[ClusterUnderTest, None, None]:
+def capsize(request: pytest.FixtureRequest) -> Generator[ClusterUnderTest]:
     """A running cluster of the system under test: `.client()`, `.nemesis("kill-leader")`, `.history`.
 
     See docs/how-to/pytest.md.
@@ -224,7 +224,7 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: p
 
 
 @contextlib.contextmanager
-def _own_log() -> Generator[None, None, None]:
+def _own_log() -> Generator[None]:
     """Keep capsize's log out of the output that pytest captures; it is in capsize.log.
 
     The logger loses its parent, because pytest also listens to loggers with `propagate = False`.
@@ -238,7 +238,7 @@ def _own_log() -> Generator[None, None, None]:
 
 
 @contextlib.contextmanager
-def _ignore_interrupts() -> Generator[None, None, None]:
+def _ignore_interrupts() -> Generator[None]:
     """Ignore Ctrl-C during the clean-up, which takes a limited time and must not stop halfway."""
     if threading.current_thread() is not threading.main_thread():
         yield

@@ -78,7 +78,7 @@ def value_text(value: Any, longest: int = LONGEST) -> str:
     """
     try:
         text = json.dumps(value, ensure_ascii=False, default=str)
-    except (TypeError, ValueError, RecursionError):
+    except TypeError, ValueError, RecursionError:
         text = f"<{type(value).__name__}, not JSON>"
     return visible(text, longest)
 

@@ -13,5 +13,5 @@ def relative(path: Path) -> Path:
     """
     try:
         return path.relative_to(Path.cwd())
-    except (ValueError, OSError):  # OSError: the working directory was deleted
+    except ValueError, OSError:  # OSError: the working directory was deleted
         return path

@@ -83,7 +83,7 @@ def _wall(text: str) -> int:
     try:
         time = datetime.fromisoformat(written[1]) if written else EPOCH
         return (time - EPOCH) // timedelta(microseconds=1) * 1000
-    except (TypeError, ValueError):  # without a time zone, or another format
+    except TypeError, ValueError:  # without a time zone, or another format
         return 0
 
 

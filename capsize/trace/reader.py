@@ -81,7 +81,7 @@ def _parse_changes(line: bytes, words: Sequence[str]) -> list[dict[str, Any]]:
             for position, event in enumerate(inside)
             if not event or "st" in event or event.get("ev") in words
         ]
-    except (TypeError, AttributeError):
+    except TypeError, AttributeError:
         return []
     return [event for event in events if isinstance(event.get("mono"), int)]
 
@@ -101,7 +101,7 @@ def parse_events(line: bytes) -> list[dict[str, Any]]:
     item = parse_object(line)
     try:
         events = [] if item is None else cast(list[dict[str, Any]], events_of(item))
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return []
     return [event for event in events if isinstance(event.get("mono"), int)]
 
@@ -232,7 +232,7 @@ def message_event(paths: Sequence[Path], word: str, message: str, near: int) -> 
                         if event.get("ev") == word and str(JsonObject.of(event.get("msg")).get("id")) == message:
                             return event
                     start = max(file.tell(), start + 1)
-        except (OSError, ValueError):  # an empty file cannot be mapped
+        except OSError, ValueError:  # an empty file cannot be mapped
             continue
     return None
 

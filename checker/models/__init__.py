@@ -86,7 +86,7 @@ def model_named(name: str) -> Model[Any]:
         raise UsageError(f"--model: a {word} has no initial value; use --model {word}")
     try:
         initial = freeze(json.loads(text))
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         raise UsageError(f"--model: {name}: {text!r} is not a JSON value; use for example {word}=0") from None
     if issubclass(model, Register | MultiRegister):
         return model(initial)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterable
 from typing import Any
 
-from capsize.checker.models.model import Inconsistent, Model, S, answered, plain, refuse_others, same, typed
+from capsize.checker.models.model import Inconsistent, Model, answered, plain, refuse_others, same, typed
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
 
@@ -13,7 +13,7 @@ AT_LEAST_ONCE = "at-least-once"
 """The value of `meta.delivery` in the answers of a queue that may deliver an element more than once."""
 
 
-class Container(Model[S]):
+class Container[S](Model[S]):
     """An object whose reads answer with all its elements."""
 
     anonymous: bool = True

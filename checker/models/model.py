@@ -11,14 +11,12 @@ import json
 from abc import ABC, abstractmethod
 from collections.abc import Hashable, Iterable, Sequence
 from dataclasses import dataclass
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from capsize.errors import UsageError
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value, is_object, thaw
 from capsize.history.previous import previous_in
-
-S = TypeVar("S")
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,7 +34,7 @@ class TooManyStates(Exception):
     """One step of a model has more results than a search can follow, so the check is undecided."""
 
 
-class Model(ABC, Generic[S]):
+class Model[S](ABC):
     """A deterministic object. States must be hashable and must not be changed in place.
 
     `step` receives operations with outcome `ok`, whose `result` is known and must be checked, and `info`, whose result
@@ -74,7 +72,7 @@ class Model(ABC, Generic[S]):
         if self.words and (unknown := history.asked - self.words - self.aliases):
             raise self.unknown(history, sorted(unknown))
 
-    def refuse_unanswered(self, history: History) -> None:
+    def refuse_unanswered(self, history: History) -> None:  # noqa: B027
         """Raise UsageError if the history lacks the answers that the model checks, or has answers of another type."""
 
     def unknown(self, history: History, asked: Sequence[str]) -> UsageError:
@@ -109,7 +107,7 @@ def refuse_others(history: History, f: str, kinds: tuple[type, ...], expected: s
             raise UsageError(f"{history.source or 'the history'}: {article} {f} {verb} {shown}; expected {expected}")
 
 
-class Whole(Model[S]):
+class Whole[S](Model[S]):
     """A model whose histories cannot be split by key."""
 
     def partition(self, history: History) -> Iterable[tuple[Value, History]]:

@@ -4,14 +4,13 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Iterable
-from typing import Generic
 
-from capsize.checker.models.model import Inconsistent, Model, S
+from capsize.checker.models.model import Inconsistent, Model
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
 
 
-class NondeterministicModel(ABC, Generic[S]):
+class NondeterministicModel[S](ABC):
     """Like `Model`, but `init` and `step` return every possible state; no state at all means inconsistent."""
 
     name: str = ""
@@ -39,7 +38,7 @@ class NondeterministicModel(ABC, Generic[S]):
         return PowerSet(self)
 
 
-class PowerSet(Model[frozenset[S]]):
+class PowerSet[S](Model[frozenset[S]]):
     """The deterministic model whose state is the set of possible states of a non-deterministic one."""
 
     def __init__(self, model: NondeterministicModel[S]) -> None:

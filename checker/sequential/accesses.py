@@ -45,7 +45,7 @@ class Steps:
             raise OutOfBudget("bytes")
 
     @contextmanager
-    def at_most(self, steps: int) -> Generator[None, None, None]:
+    def at_most(self, steps: int) -> Generator[None]:
         """Allow only this many more steps in this block."""
         limit, self.limit = self.limit, min(self.limit, self.used + steps)
         try:

@@ -7,7 +7,7 @@ import math
 import re
 from collections.abc import Collection, Hashable, Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass, field
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from capsize.checker.spec.answers import as_answer
 from capsize.checker.spec.definition import Definition, Method, Spec, raised_in
@@ -17,8 +17,6 @@ from capsize.checker.spec.state import OrderMatters, looked_at
 from capsize.checker.spec.text import call_text
 from capsize.checker.spec.timers import FINISH_STEP, RUN_TIMER
 from capsize.history.operation import Invocation, thaw
-
-T = TypeVar("T")
 
 MAX_CHOICES = 10_000
 """The most ways through one call of a method."""
@@ -139,7 +137,7 @@ class Call:
             return for_class(self._known[unknown], is_guarded=self._is_guarded)
         return unknown.stand_in(is_guarded=self._is_guarded)
 
-    def choose(self, options: Iterable[T]) -> T:
+    def choose[T](self, options: Iterable[T]) -> T:
         if self.request is None:
             raise TypeError("only a command or a query can choose")
         listed = list(itertools.islice(options, MAX_CHOICES + 1))

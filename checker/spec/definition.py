@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from threading import Thread, current_thread
 from types import MemberDescriptorType
-from typing import Any, ClassVar, Protocol, TypeVar, overload
+from typing import Any, ClassVar, Protocol, overload
 
 from capsize.checker.models.model import SpecError
 from capsize.checker.spec.answers import as_answer, without_ignored
@@ -20,10 +20,8 @@ from capsize.checker.spec.source import Constants, constants_of, has_body
 from capsize.checker.spec.timers import EVENTS, Delay, cancel_timer, start_timer
 from capsize.checker.spec.wrappers import as_function, functions_in
 from capsize.class_loader.scope import once_per_call
+from capsize.class_loader.signature import signature_of
 from capsize.errors import in_words, line_of
-
-T = TypeVar("T")
-F = TypeVar("F", bound=Callable[..., Any])
 
 LEFT_OUT_SHARE = 0.4
 """How often a request leaves out an argument that has a default."""
@@ -35,7 +33,7 @@ class Server(Protocol):
 
     def new_id(self, kind: str, *, increasing: bool) -> Any: ...
 
-    def choose(self, options: Iterable[T]) -> T: ...
+    def choose[T](self, options: Iterable[T]) -> T: ...
 
     def require_command(self, name: str) -> None:
         """Raise TypeError in a query or in `__init__`."""
@@ -71,7 +69,7 @@ class Spec:
         """
         return self.__server__.new_id(kind, increasing=increasing)
 
-    def choose(self, options: Iterable[T]) -> T:
+    def choose[T](self, options: Iterable[T]) -> T:
         """Return the option that the server chooses. Each of them is correct."""
         return self.__server__.choose(options)
 
@@ -103,9 +101,9 @@ class Spec:
 
 
 @overload
-def command(function: F, /) -> F: ...
+def command[F: Callable[..., Any]](function: F, /) -> F: ...
 @overload
-def command(**keywords: Any) -> Callable[[F], F]: ...
+def command[F: Callable[..., Any]](**keywords: Any) -> Callable[[F], F]: ...
 def command(function: Any = None, /, **keywords: Any) -> Any:
     """Declare an operation that may change the state.
 
@@ -115,9 +113,9 @@ def command(function: Any = None, /, **keywords: Any) -> Any:
 
 
 @overload
-def query(function: F, /) -> F: ...
+def query[F: Callable[..., Any]](function: F, /) -> F: ...
 @overload
-def query(**keywords: Any) -> Callable[[F], F]: ...
+def query[F: Callable[..., Any]](**keywords: Any) -> Callable[[F], F]: ...
 def query(function: Any = None, /, **keywords: Any) -> Any:
     """Declare an operation that changes nothing. Its further options are `local`, `ordered` and `compare`."""
     return _declare(function, keywords, is_query=True)
@@ -264,7 +262,7 @@ def _read_method(cls: type[Spec], name: str, is_query: bool, keywords: Mapping[s
     function = as_function(inspect.getattr_static(cls, name), name)
     if name in RESERVED:
         raise TypeError(f"this is the name of {RESERVED[name]}; choose another")
-    parameters = list(inspect.signature(function).parameters.values())[1:]
+    parameters = list(signature_of(function).parameters.values())[1:]
     optional = frozenset(each.name for each in parameters if each.default is not each.empty)
     options = dict(keywords)
     arguments = {each.name: as_generator(options.pop(each.name)) for each in parameters if each.name in keywords}

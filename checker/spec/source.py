@@ -166,7 +166,7 @@ def _tree_of(function: Callable[..., Any]) -> ast.FunctionDef | None:
     linecache.checkcache(code.co_filename)
     try:
         functions = _functions_in("".join(linecache.getlines(code.co_filename, function.__globals__)))
-    except (SyntaxError, ValueError):  # the file has changed since
+    except SyntaxError, ValueError:  # the file has changed since
         return None
     return functions.get((code.co_name, code.co_firstlineno))
 

@@ -58,7 +58,7 @@ def state_text(value: Any, table: IdTable) -> str:
     """Return a part of a state as `brief` does, with words for its unknown ids."""
     try:
         return brief(table.marked(as_answer(value)))
-    except (TypeError, RecursionError):
+    except TypeError, RecursionError:
         return f"<{type(value).__name__}>"
 
 

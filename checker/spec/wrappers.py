@@ -9,6 +9,8 @@ from contextlib import suppress
 from types import FunctionType
 from typing import Any
 
+from capsize.class_loader.signature import signature_of
+
 MAX_DEPTH = 8
 
 
@@ -72,12 +74,12 @@ def as_function(member: Any, name: str) -> Callable[..., Any]:
         return bound(**arguments) if callable(bound) else bound  # a property has answered already
 
     if isinstance(member, staticmethod):
-        signature = inspect.signature(written)
+        signature = signature_of(written)
         first = inspect.Parameter("_instance", inspect.Parameter.POSITIONAL_ONLY)
         vars(function)["__signature__"] = signature.replace(parameters=[first, *signature.parameters.values()])
     return function
 
 
 def _names_its_parameters(function: FunctionType) -> bool:
-    parameters = inspect.signature(function).parameters.values()
+    parameters = signature_of(function).parameters.values()
     return all(each.kind not in (each.VAR_POSITIONAL, each.VAR_KEYWORD) for each in parameters)

@@ -83,7 +83,7 @@ class ModelOfRun:
         try:
             empty = {query: [*machine.branches(machine.start(), self._request(query, 0))] for query in queries}
             answers = [(query, freeze(each[0].answer)) for query, each in empty.items() if len(each) == 1]
-        except (SpecError, TooManyStates, TypeError):  # the class has no plain answer for an unused object
+        except SpecError, TooManyStates, TypeError:  # the class has no plain answer for an unused object
             return False
         return self.explains(key, answers) is False and self.explains(key) is True
 
@@ -93,7 +93,7 @@ class ModelOfRun:
             states, is_exact = self._states_at(query.key, time_ns)
             request = self._request(query, time_ns)
             choices = [[branch.answer for branch in self._model.machine.branches(state, request)] for state in states]
-        except (SpecError, TooManyStates):
+        except SpecError, TooManyStates:
             return Role.UNKNOWN
         role = _role([answer for answers in choices for answer in answers], path)
         if role is not Role.FIXED:

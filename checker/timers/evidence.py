@@ -83,7 +83,7 @@ def last_waiting_ns(search: TimedSearch, turns: Sequence[Turn], position: int) -
         try:
             if turn.step >= 0 and not fits_after_timer(search, turn, position):
                 return search.operations[turn.step].call_ns
-        except (SpecError, TooManyStates):  # the order with the timer says nothing
+        except SpecError, TooManyStates:  # the order with the timer says nothing
             break
     return None
 
@@ -99,7 +99,7 @@ def _seen_ns(search: TimedSearch, run: Turn, later: Sequence[Turn]) -> int | Non
             continue
         try:
             states = {after for state in states for after in _repeated(search, turn, state)}
-        except (SpecError, TooManyStates):  # the order without the timer says nothing
+        except SpecError, TooManyStates:  # the order without the timer says nothing
             break
         if not states:
             times_ns.append(search.horizon_ns(turn.first, turn.before))

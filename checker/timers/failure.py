@@ -46,7 +46,7 @@ def broken_promise(stuck: TimedSearch, history: History, model: SpecModel) -> An
         search.goal = goal
         try:
             search.run(STRATEGIES[0]._replace(share=1.0))
-        except (SpecError, TooManyStates):  # the class need not cope with a broken promise
+        except SpecError, TooManyStates:  # the class need not cope with a broken promise
             continue
         if search.furthest.first >= goal and (anomaly := describe(search, stuck.operations[stuck.furthest.first])):
             if promise is Promise.NOT_EARLY and _is_contradicted_later(search, history, model):

@@ -151,7 +151,7 @@ def _may_differ(requests: list[Any], steps: list[Any]) -> bool:
             one[0] != other[0] or one[1] != other[1] or one[0] not in READS
             for one, other in compress(zip(asked, steps, strict=True), map(ne, asked, steps))
         )
-    except (TypeError, IndexError):  # a request is no list of micro-operations
+    except TypeError, IndexError:  # a request is no list of micro-operations
         return True
 
 

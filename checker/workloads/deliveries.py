@@ -10,19 +10,17 @@ from abc import ABC, abstractmethod
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from capsize.checker.explain.anomalies.phrases import client
 from capsize.history.operation import Operation
 from capsize.history.verdict import Anomaly
 from capsize.text.formatting import seconds
 
-E = TypeVar("E")
-
 WATCHES = ("watch", "replay")
 
 
-class Deliveries(ABC, Generic[E]):
+class Deliveries[E](ABC):
     """The revisions that the clients know of."""
 
     def __init__(self) -> None:

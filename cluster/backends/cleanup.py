@@ -206,7 +206,7 @@ def _processes() -> Iterator[tuple[psutil.Process, str, ProcessIdentity | None]]
     for process in psutil.process_iter():
         try:
             environment = process.environ()
-        except (psutil.Error, OSError):
+        except psutil.Error, OSError:
             continue
         if label := environment.get("CAPSIZE_RUN"):
             yield process, label, ProcessIdentity.parse(environment.get("CAPSIZE_OWNER"))
@@ -225,7 +225,7 @@ def _kill(process: psutil.Process) -> str | None:
     try:
         name = process.name()
         process.kill()
-    except (psutil.NoSuchProcess, psutil.AccessDenied):
+    except psutil.NoSuchProcess, psutil.AccessDenied:
         return None
     return str(name)
 

@@ -61,6 +61,6 @@ def _read(path: Path, *keys: str) -> object:
         value: Any = json.loads(path.read_bytes())
         for key in keys:
             value = value[key]
-    except (OSError, ValueError, LookupError, TypeError):
+    except OSError, ValueError, LookupError, TypeError:
         return None
     return value

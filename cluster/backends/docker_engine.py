@@ -29,7 +29,7 @@ from capsize.errors import BackendError
 
 
 @contextlib.contextmanager
-def _imported_on_first_use(name: str) -> Generator[None, None, None]:
+def _imported_on_first_use(name: str) -> Generator[None]:
     """Let modules that are imported in this block import `name` without loading it before they need it."""
     if name in sys.modules:
         yield
@@ -114,7 +114,7 @@ def explanation(error: docker.errors.APIError) -> str:
 
 
 @contextlib.contextmanager
-def docker_errors(problem: str) -> Generator[None, None, None]:
+def docker_errors(problem: str) -> Generator[None]:
     """Turn errors of the Docker client into a BackendError with one sentence."""
     try:
         yield

@@ -236,7 +236,7 @@ class Relay:
     def _write(self, frame: bytes) -> None:
         try:
             self._far.send(frame)
-        except (OSError, ValueError):
+        except OSError, ValueError:
             self._fail("has ended")
 
     def _control(self, kind: Frame, number: int, data: bytes) -> None:
@@ -267,7 +267,7 @@ class Relay:
         assert port.listener is not None
         try:
             connection, _ = port.listener.accept()
-        except (BlockingIOError, ConnectionError):  # the client has given up
+        except BlockingIOError, ConnectionError:  # the client has given up
             return
         except OSError as error:  # such as too many open files
             self._fail(f"cannot accept a client: {error.strerror}")

@@ -9,14 +9,13 @@ import threading
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from docker.tls import TLSConfig
 
 from capsize.cluster.backends.docker_context import config_folder, context_tls
 from capsize.errors import BackendError
 
-T = TypeVar("T")
 RECORD_BYTES = 1 << 14
 RETRY_S = 0.2
 """The other thread may have taken from the socket what this one waits for."""
@@ -70,7 +69,7 @@ class SharedTlsSocket:
             while rest:
                 rest = rest[self._call(partial(self._connection.send, rest[:RECORD_BYTES])) :]
 
-    def _call(self, operation: Callable[[], T]) -> T:
+    def _call[T](self, operation: Callable[[], T]) -> T:
         while True:
             with self._calling:
                 handle = self._connection.fileno()

@@ -204,7 +204,7 @@ class RunManifest:
 
 
 @contextlib.contextmanager
-def temporary_folder(purpose: str, parent: Path | None = None) -> Generator[Path, None, None]:
+def temporary_folder(purpose: str, parent: Path | None = None) -> Generator[Path]:
     """Provide a temporary folder that `cleanup` removes if this process is killed."""
     manifest = RunManifest.open(f"{purpose}-{os.getpid()}-{secrets.token_hex(4)}")
     try:

@@ -233,7 +233,7 @@ def _has_passphrase(path: Path) -> bool:
         paramiko.Ed25519Key.from_private_key_file(str(path))  # OpenSSH's format has the cipher before the type of key
     except paramiko.PasswordRequiredException:
         return True
-    except (paramiko.SSHException, ValueError, OSError):
+    except paramiko.SSHException, ValueError, OSError:
         with contextlib.suppress(OSError):
             return b"ENCRYPTED" in path.read_bytes()  # the PEM formats
     return False

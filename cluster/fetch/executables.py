@@ -47,6 +47,6 @@ def _dynamic_names(file: BinaryIO, header: bytes) -> bytes:
                 _, start, size, _ = sections[strings]
                 file.seek(start)
                 return file.read(min(size, 1 << 26))
-    except (struct.error, IndexError, OSError, ValueError):  # damaged: the node will report that
+    except struct.error, IndexError, OSError, ValueError:  # damaged: the node will report that
         pass
     return b""

@@ -8,12 +8,13 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from capsize.class_loader.signature import signature_of
 from capsize.cluster.hook_table import HOOK_TABLE, are_texts_by_name
 from capsize.cluster.roles import are_roles
 from capsize.cluster.system import OPTIONAL, RareState, System
 
 HOOKS: Mapping[str, inspect.Signature] = {
-    name: inspect.signature(member)
+    name: signature_of(member)
     for name, member in vars(System).items()
     if inspect.isfunction(member) and not name.startswith("_") and name not in ("capabilities", "has_own_client")
 }
@@ -60,7 +61,7 @@ def _hook_problems(cls: type, name: str, expected: inspect.Signature) -> list[st
         return [f"{name} is {type(member).__name__}; expected a plain method"]
     if inspect.iscoroutinefunction(member):
         return [f"{name} is async; expected a plain method"]
-    given = inspect.signature(member)
+    given = signature_of(member)
     names = list(expected.parameters)[1:]
     try:
         given.bind(None, *names)
@@ -96,7 +97,7 @@ def _attribute_problems(cls: type[System]) -> list[str]:
     if not isinstance(drawn, Mapping) or not all(name in options and values for name, values in drawn.items()):
         problems.append(f"drawn is {brief(drawn)}; expected a dict: one of its options -> the values that hunts choose")
     try:
-        inspect.signature(cls).bind(**dict.fromkeys(options, ""))
+        signature_of(cls).bind(**dict.fromkeys(options, ""))
     except TypeError as error:
         problems.append(f"its constructor does not accept its options ({', '.join(options) or 'none'}): {error}")
     return problems

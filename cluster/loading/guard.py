@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Callable
-from typing import Any, TypeVar, get_type_hints
+from typing import Any, get_type_hints
 
 from capsize.cluster.client import in_background
 from capsize.cluster.hook_table import HOOK_TABLE
@@ -17,10 +17,8 @@ from capsize.cluster.node import Node
 from capsize.cluster.system import System
 from capsize.errors import AdapterError, CapsizeError, DefiniteError, in_words, line_of
 
-S = TypeVar("S", bound=System)
 
-
-def guard(system: S) -> S:
+def guard[S: System](system: S) -> S:
     """Wrap every hook of `system`: a hook that fails, hangs or returns a wrong type then raises AdapterError."""
     for name in HOOKS:
         if getattr(getattr(system, name), "capsize_guarded", False) is not True:
@@ -70,7 +68,7 @@ def _bounded(where: str, system: System, name: str, hook: Callable[..., Any], ar
     answer = in_background(where, lambda: hook(*args))
     try:
         return answer.result(within_s)
-    except (CapsizeError, DefiniteError):
+    except CapsizeError, DefiniteError:
         raise
     except Exception as error:  # an adapter's own code
         if not answer.done():

@@ -217,7 +217,7 @@ def _restore(send: Send, folder: Path, node: Node, backup: bytes) -> None:
 
 
 @contextlib.contextmanager
-def _editing_data(node: Node, folder: Path) -> Generator[Path, None, None]:
+def _editing_data(node: Node, folder: Path) -> Generator[Path]:
     """Provide a copy of the stopped node's data, and replace the data by it afterwards."""
     copy = folder / "data"
     node.download(node.data_dir, copy)

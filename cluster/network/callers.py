@@ -204,7 +204,7 @@ def _holds(process: psutil.Process, number: int | None, caller: Address, called:
         if number is not None:
             return f"socket:[{number}]" in open_files(process.pid)
         return any((each.laddr, each.raddr) == (caller, called) for each in process.net_connections("tcp"))
-    except (OSError, psutil.Error):  # it has ended, or belongs to another user
+    except OSError, psutil.Error:  # it has ended, or belongs to another user
         return False
 
 

@@ -84,7 +84,7 @@ class HttpClient:
         headers = self._headers | ({"Content-Type": "application/json"} if body is not None else {})
         try:
             answer = self._connection.request(method, path, headers, body, began + self.timeout_s)
-        except (OSError, HTTPException):
+        except OSError, HTTPException:
             self.close()
             raise
         if not answer.keeps_alive:

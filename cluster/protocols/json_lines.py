@@ -90,7 +90,7 @@ def _ok_answer(line: bytes, number: int) -> dict[str, Any] | None:
     try:
         answer: Any = json.loads(line)
         answered, kind = answer["id"], answer["type"]
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         text = masked(line.decode(errors="replace"))[:200].strip()
         raise NotKnown(f'{text!r} is not a valid answer; expected {{"id": {number}, "type": …}}') from None
     if isinstance(answered, int) and answered < number:

@@ -124,7 +124,7 @@ class PooledClient(Client):
             self._pool.put(self._key, program)
 
     @contextlib.contextmanager
-    def _using(self) -> Generator[ProgramClient, None, None]:
+    def _using(self) -> Generator[ProgramClient]:
         self._in_use = True
         try:
             program = self._program

@@ -13,11 +13,10 @@ from collections.abc import Callable, Generator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from functools import cache, wraps
-from typing import Any, TypeVar
+from typing import Any
 
 from capsize.errors import BackendError
 
-T = TypeVar("T")
 Address = tuple[str, int]
 
 _routes: dict[str, Callable[[Address], Address]] = {}
@@ -41,7 +40,7 @@ def routed(address: Address) -> Address:
 
 
 @contextmanager
-def configuring_nodes() -> Generator[None, None, None]:
+def configuring_nodes() -> Generator[None]:
     """Mark a block whose addresses are meant for the nodes: there `Node.reach` returns no port of a relay."""
     token = _configuring.set(True)
     try:
@@ -55,7 +54,7 @@ def is_configuring_nodes() -> bool:
 
 
 @cache
-def _route_sockets() -> None:
+def _route_sockets[T]() -> None:
     """Wrap the two methods of sockets that connect, once. They treat all other addresses as before."""
 
     def routing(connect: Callable[[socket.socket, Any], T]) -> Callable[[socket.socket, Any], T]:

@@ -237,7 +237,7 @@ class LogClient(MaelstromClient):
             return answer, []
         try:
             return answer, [(int(offset), message) for offset, message in answer["msgs"].get(key) or ()]
-        except (AttributeError, TypeError, ValueError):
+        except AttributeError, TypeError, ValueError:
             raise self.unexpected("poll", answer["msgs"], "{key: [[offset, message], …]}") from None
 
     def _whole(self, key: str) -> Reply:

@@ -9,11 +9,12 @@ import importlib
 from collections.abc import Iterable, Mapping
 from dataclasses import fields
 from difflib import get_close_matches
-from inspect import isasyncgenfunction, iscoroutinefunction, isfunction, isgeneratorfunction, signature, unwrap
+from inspect import isasyncgenfunction, iscoroutinefunction, isfunction, isgeneratorfunction, unwrap
 from random import Random
 from typing import Any, cast, get_args
 
 from capsize.class_loader import load_object, unknown_name
+from capsize.class_loader.signature import signature_of
 from capsize.cluster.backends.backend import CAPABILITIES
 from capsize.cluster.system import OPTIONAL
 from capsize.errors import AdapterError, UsageError, no_such
@@ -105,7 +106,7 @@ def find(name: str, *, flag: str = "") -> type[Fault]:
         raise
     if isfunction(fault):
         try:
-            signature(fault).bind("the session")
+            signature_of(fault).bind("the session")
         except TypeError:
             raise UsageError(f"{flag or 'fault'}: the scenario {name} must take one argument, the session") from None
         if any(is_lazy(unwrap(fault)) for is_lazy in (isgeneratorfunction, iscoroutinefunction, isasyncgenfunction)):
@@ -154,7 +155,7 @@ def validate(fault: type[Fault]) -> list[str]:
     does names 'restart'; expected some of restarts, ends, forgets, damages
     """
     missing = sorted(fault.__abstractmethods__)
-    problems = [f"{name}{signature(getattr(fault, name))} is missing".replace("'", "") for name in missing]
+    problems = [f"{name}{signature_of(getattr(fault, name))} is missing".replace("'", "") for name in missing]
     for name in vars(fault):
         near = get_close_matches(name, missing, n=1, cutoff=0.8)
         if near:

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Iterable, Mapping
-from typing import TypeVar
 
 from capsize.cluster.link_quality import LinkQuality
 from capsize.cluster.node import Node
@@ -18,7 +17,6 @@ Errors = dict[str, str]
 """Node -> error; empty if all went well."""
 Shapes = Mapping[str, Mapping[str, LinkQuality]]
 """Receiver -> sender -> what happens to packets on the way."""
-L = TypeVar("L")
 
 
 class Links:
@@ -89,7 +87,7 @@ class Links:
             given = [links[receiver][sender] for links in self._shapes.values() if sender in links.get(receiver, {})]
         return together(given) if given else None
 
-    def _change(
+    def _change[L](
         self, book: dict[int, Mapping[str, L]], fault: int, links: Mapping[str, L], apply: Callable[[str], None]
     ) -> Errors:
         with self._lock:

@@ -21,7 +21,7 @@ from capsize.cluster.cluster import Cluster
 
 
 @contextlib.contextmanager
-def hosts_over_ssh(label: str, folder: Path) -> Generator[Backend, None, None]:
+def hosts_over_ssh(label: str, folder: Path) -> Generator[Backend]:
     hosts = sshd_hosts(f"{label}-hosts", 3, folder)
     try:
         yield SshBackend(

@@ -81,7 +81,7 @@ def description(folder: Path, setup: str = SETUP) -> str:
 
 
 @contextlib.contextmanager
-def started(path: str) -> Generator[Cluster, None, None]:
+def started(path: str) -> Generator[Cluster]:
     backend = LocalBackend(f"setting-up-{os.getpid()}", disk="plain")
     cluster = Cluster(make(path, {}), backend, backend.create(2))
     try:

@@ -109,7 +109,7 @@ class RetriesInSecret(Wrong):
         def invoke(self, op: Invocation) -> Reply:
             try:
                 return super().invoke(op)
-            except (OSError, TimeoutError):
+            except OSError, TimeoutError:
                 self.close()
                 self.inner = self.made(self.node)
                 self.open()

@@ -15,6 +15,7 @@ from capsize.checker.budget import Budget
 from capsize.checker.checker import Checker, as_checker
 from capsize.checker.spec.definition import Spec
 from capsize.class_loader import file_of, load_object, unknown_name
+from capsize.class_loader.signature import signature_of
 from capsize.cluster.client import Client
 from capsize.cluster.system import System
 from capsize.config import RunConfig
@@ -126,7 +127,7 @@ def _check_methods(made: Workload) -> None:
         if inspect.isfunction(method) and not name.startswith("_"):
             arguments = inspect.getfullargspec(method).args[1:]
             try:
-                inspect.signature(getattr(made, name)).bind(*arguments)
+                signature_of(getattr(made, name)).bind(*arguments)
             except TypeError:
                 raise UsageError(
                     f"{name} must be a method that accepts ({', '.join(arguments)}), or have another name"

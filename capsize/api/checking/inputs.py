@@ -27,7 +27,7 @@ class Input:
 
 
 @contextmanager
-def with_pipes_copied(paths: Sequence[Path]) -> Generator[list[Path], None, None]:
+def with_pipes_copied(paths: Sequence[Path]) -> Generator[list[Path]]:
     """Yield `paths` such that `-` and other pipes can be read like files. Raises UsageError."""
     if [str(path) for path in paths].count(STDIN) > 1:
         raise UsageError("-: stdin can be read only once")

@@ -115,7 +115,7 @@ def refusal_of(path: Path, error: CapsizeError, chosen: Chosen | None, *, by_nam
         seen = survey(
             path, kind_of(path, chosen), chosen, events=events, until_line=int(line) if line.isdecimal() else 0
         )
-    except (CapsizeError, RecursionError):
+    except CapsizeError, RecursionError:
         return None
     if not seen.records or any(each.path == "capsize" for each in seen.fields):
         return None

@@ -11,7 +11,7 @@ from capsize.suite.trial import Trial, TrialResult
 
 
 @contextmanager
-def measuring(core: str, files: str | None) -> Generator[Counters | None, None, None]:
+def measuring(core: str, files: str | None) -> Generator[Counters | None]:
     """Yield the counters of the driver `core` for these files; None without --coverage."""
     if files is None:
         yield None

@@ -174,7 +174,7 @@ def _speaks_http(ip: str, port: int) -> bool:
         client.get("/")
     except HttpStatusError:
         return True
-    except (DefiniteError, OSError, http.client.HTTPException):
+    except DefiniteError, OSError, http.client.HTTPException:
         return False
     finally:
         client.close()

@@ -9,12 +9,10 @@ from collections import deque
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from functools import cached_property
 from pathlib import Path
-from typing import TypeVar
 
 from capsize.cluster.protocols.process_tree import kill_tree
 from capsize.text.decoding import decode
 
-T = TypeVar("T", bound=Hashable)
 MAX_ENTRIES = 100_000
 """The search ends after this many files and folders; it takes the shallow ones first."""
 MAX_TEXT_BYTES = 1 << 20
@@ -133,7 +131,7 @@ def write_file(target: Path, content: str | bytes, *, may_replace: bool = False)
     print(f"wrote  {target}")
 
 
-def reachable(first: Iterable[T], neighbours: Callable[[T], Iterable[T]]) -> list[T]:
+def reachable[T: Hashable](first: Iterable[T], neighbours: Callable[[T], Iterable[T]]) -> list[T]:
     """Return `first`, and everything that their imports lead to.
 
     >>> reachable("a", {"a": "b", "b": "ac", "c": ""}.get)

@@ -14,7 +14,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from capsize.history.operation import FAIL
-from capsize.history.recording import AnyRecording, Columns, Ints, Recording
+from capsize.history.recording import Columns, Ints, Recording
 
 UNTIMED_NS = 1_000_000
 """Distance between the events of a recording without times, so that the report can draw them."""
@@ -22,7 +22,7 @@ TIME_LIMIT = 1 << 62
 """Times must be nearer to 0 than this: a century."""
 
 
-def in_order(history: AnyRecording, *, may_sort: bool) -> AnyRecording:
+def in_order[AnyRecording: Recording](history: AnyRecording, *, may_sort: bool) -> AnyRecording:
     """Return `history` with times that never decrease, and with positions such that intervals are closed.
 
     Before, `call` and `ret` number the events as they were recorded. They keep this order, except that at equal times
@@ -48,7 +48,7 @@ def in_order(history: AnyRecording, *, may_sort: bool) -> AnyRecording:
     return replace(history, timed=timed, backwards=backwards, tied=tied, gave_up=history.gave_up if timed else {})
 
 
-def rearranged(history: AnyRecording, rows: Ints) -> AnyRecording:
+def rearranged[AnyRecording: Recording](history: AnyRecording, rows: Ints) -> AnyRecording:
     """Return a recording with all its rows in the order `rows`. Of a repeated row, the first copy keeps the extras."""
     numbers = np.arange(len(rows))
     new_row = np.empty_like(history.columns.row)
@@ -80,7 +80,7 @@ def _by_event(columns: Columns, of_calls: Ints, of_returns: Ints) -> Ints:
     return items
 
 
-def _moved(history: AnyRecording, times: Ints, order: Ints) -> AnyRecording:
+def _moved[AnyRecording: Recording](history: AnyRecording, times: Ints, order: Ints) -> AnyRecording:
     """Return `history` with a new time for each event, and with its events in this order."""
     positions = np.empty_like(order)
     positions[order] = np.arange(len(order))

@@ -20,7 +20,7 @@ from capsize.errors import HistoryError
 from capsize.history.assembly.ordering import TIME_LIMIT, in_order
 from capsize.history.extras import Extras
 from capsize.history.operation import INFO, OK, OUTCOME_CODES
-from capsize.history.recording import AnyRecording, Columns
+from capsize.history.recording import Columns, Recording
 from capsize.history.value_table import ValueTable
 
 _CALL = 3
@@ -203,7 +203,9 @@ class Pairing:
                 given: dict[str, Any] = meta if isinstance(meta, dict) else {}
                 self._extras.set(row, error, given | {"final": True} if row in self._finals else given)
 
-    def finish(self, into: type[AnyRecording], *, timed: bool = True, truncated: bool = False) -> AnyRecording:
+    def finish[AnyRecording: Recording](
+        self, into: type[AnyRecording], *, timed: bool = True, truncated: bool = False
+    ) -> AnyRecording:
         """Return the history as an instance of `into`, usually `History`.
 
         Operations without a completion are `info`. Unless `timed`, only the order of the events counts.
@@ -252,7 +254,7 @@ def _checked_kinds(events: Events) -> bytes:
     """Return the code of each event's type. Raises _Refused."""
     try:
         return bytes(map(_KINDS.__getitem__, events.type))
-    except (KeyError, TypeError):
+    except KeyError, TypeError:
         raise _Refused(f"type is {events.type[0]!r}; expected invoke, ok, fail or info") from None
 
 

@@ -95,7 +95,7 @@ def _certainty(group: Sequence[Path], chosen: Chosen) -> Certainty | None:
             if format not in ("operations", "json", "edn", "capsize"):
                 return None
             own = clients[path] = _clients_in(path, chosen)
-        except (CapsizeError, ValueError):  # an empty or damaged file stays in the group, and the others decide
+        except CapsizeError, ValueError:  # an empty or damaged file stays in the group, and the others decide
             continue
         if len(own) > 1 and not seen.isdisjoint(own) and not name_parts:
             # Runs number their clients alike. Jepsen and capsize write one file for a run; other programs may not.

@@ -99,7 +99,7 @@ def _may_be_history(path: Path, chosen: Chosen | None) -> bool:
         if suffix == ".json" and _EVENT_NAME.search(head):
             return bool(recognise(path))
         return _has_operations(path, chosen)
-    except (OSError, HistoryError):
+    except OSError, HistoryError:
         return False
 
 

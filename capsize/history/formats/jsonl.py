@@ -228,5 +228,5 @@ def _as_line(event: dict[str, Any]) -> bytes:
     """Return an event as one line. Values that no JSON writer accepts are replaced by "(no JSON)"."""
     try:
         return dump_json(event)
-    except (RecursionError, TypeError, ValueError):
+    except RecursionError, TypeError, ValueError:
         return dump_json({name: item if isinstance(item, int | str) else "(no JSON)" for name, item in event.items()})

@@ -15,7 +15,7 @@ from collections import Counter
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import suppress
 from pathlib import Path
-from typing import Any, BinaryIO, TypeVar
+from typing import Any, BinaryIO
 from urllib.parse import quote, urlencode
 
 from markupsafe import escape
@@ -65,7 +65,6 @@ HEADERS = (
 PAGE_ROWS = 200
 TEXTS = {"json", "jsonl", "log", "txt", "toml", "edn", "md", "csv", "yaml", "yml", "conf", "cfg", "html", "htm", "svg"}
 TICK_S = 1.0
-T = TypeVar("T")
 Handler = Callable[[Request, "Served"], Response]
 """Makes a page. It may block: Starlette calls it in a thread."""
 
@@ -167,7 +166,7 @@ def _page(template: str, **facts: Any) -> Response:
     return HTMLResponse(html(f"{template}.html.j2", **facts))
 
 
-def _found(item: T | None) -> T:
+def _found[T](item: T | None) -> T:
     """Return what the store has at an address. Raises Absent for None."""
     if item is None:
         raise Absent

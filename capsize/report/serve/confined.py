@@ -45,7 +45,7 @@ class Confined:
         self.root = root.resolve()
 
     @contextmanager
-    def _folder(self, parts: tuple[str, ...]) -> Generator[int, None, None]:
+    def _folder(self, parts: tuple[str, ...]) -> Generator[int]:
         if len(parts) > LONGEST_PATH or not all(map(allowed, parts)):
             raise Absent
         flags = os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC
@@ -111,7 +111,7 @@ class Confined:
             return sorted(_entries(folder), key=lambda entry: (not entry.folder, entry.name))
 
     @contextmanager
-    def copied(self, *parts: str, names: Collection[str] = ()) -> Generator[Path, None, None]:
+    def copied(self, *parts: str, names: Collection[str] = ()) -> Generator[Path]:
         """Return a temporary copy of the folder at `parts`; with `names`, only of these files.
 
         For code that opens files by path: the copy has no links, so no path leads out of it.

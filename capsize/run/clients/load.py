@@ -238,7 +238,7 @@ class Load:
         return self._group_of(request.key) or repr(request.key), request.f in worker.reads
 
     @contextlib.contextmanager
-    def _guarding_workload(self) -> Generator[None, None, None]:
+    def _guarding_workload(self) -> Generator[None]:
         try:
             yield
         except Exception as error:  # the user's workload may raise anything; the runner then ends the run

@@ -123,7 +123,7 @@ class Deadlines:
         return Deadline(first_ns + MARGIN_NS, proof_ns + MARGIN_NS, first_ns + ns(MORE_LIMITS * limit_s))
 
     @contextlib.contextmanager
-    def _current(self) -> Generator[Timeline, None, None]:
+    def _current(self) -> Generator[Timeline]:
         """Yield the live timeline, with `_majorities` up to date."""
         with self._recorder.live.timeline(self._group) as timeline:
             if timeline.line_count != self._line_count:

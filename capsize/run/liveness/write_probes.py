@@ -218,7 +218,7 @@ class Probes:
         return self._load_timeout_s if self.starts_programs else max(self._load_timeout_s, PROBE_TIMEOUT_S)
 
     @contextlib.contextmanager
-    def client(self, node: str, timeout_s: float, make: MakeClient | None = None) -> Generator[ProbeClient, None, None]:
+    def client(self, node: str, timeout_s: float, make: MakeClient | None = None) -> Generator[ProbeClient]:
         """Yield a new client of the node; by default one in this process."""
         make = make or (clients_of(self.cluster) if self.clients is None else self.clients.connect)
         processes = map(READY_PROCESS.__add__, self.numbers)

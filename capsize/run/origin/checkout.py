@@ -14,5 +14,5 @@ def ask_git(checkout: Path, *words: str) -> str | None:
     argv = ["git", "-c", f"safe.directory={checkout.resolve()}", "-C", str(checkout), *words]
     try:
         return subprocess.run(argv, capture_output=True, text=True, timeout=5, check=True).stdout.strip()
-    except (OSError, subprocess.SubprocessError):
+    except OSError, subprocess.SubprocessError:
         return None

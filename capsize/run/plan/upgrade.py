@@ -53,7 +53,7 @@ def _version_of(system: System) -> str:
 
 
 @contextlib.contextmanager
-def blaming_then() -> Generator[None, None, None]:
+def blaming_then() -> Generator[None]:
     """Let errors in this block name `--then`: adapters do not know which flag gave them an option."""
     try:
         yield

@@ -10,12 +10,10 @@ from collections.abc import Callable, Generator
 from contextlib import AbstractContextManager, ContextDecorator
 from pathlib import Path
 from types import TracebackType
-from typing import Any, Concatenate, Generic, ParamSpec, Protocol, TypeVar
+from typing import Any, Concatenate, Protocol
 
 from capsize.errors import UsageError
 
-P = ParamSpec("P")
-T = TypeVar("T")
 IN_SESSION = {"__call__": "nemesis", "healing": "nemesis.healing"}
 """How a user reaches the methods of the nemesis."""
 
@@ -41,10 +39,7 @@ class HasBlocks(Protocol):
     def blocks(self) -> Blocks: ...
 
 
-Owner = TypeVar("Owner", bound=HasBlocks)
-
-
-class _Block(ContextDecorator, Generic[T]):
+class _Block[T](ContextDecorator):
     def __init__(self, manager: AbstractContextManager[T], blocks: Blocks, message: str) -> None:
         self._manager, self._blocks = manager, blocks
         blocks.waiting[weakref.ref(self)] = message
@@ -61,8 +56,8 @@ class _Block(ContextDecorator, Generic[T]):
         return self._manager.__exit__(kind, error, trace)
 
 
-def block(
-    method: Callable[Concatenate[Owner, P], Generator[T, None, None]],
+def block[Owner: HasBlocks, **P, T](
+    method: Callable[Concatenate[Owner, P], Generator[T]],
 ) -> Callable[Concatenate[Owner, P], AbstractContextManager[T]]:
     """Like `contextlib.contextmanager`, for a method whose object has `blocks`."""
     make = contextlib.contextmanager(method)

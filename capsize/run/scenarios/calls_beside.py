@@ -4,16 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from concurrent.futures import Future
-from typing import Any, TypeVar
+from typing import Any
 
 from capsize.cluster.client import in_background
 from capsize.errors import Refused
 from capsize.run.scenarios.manual_nemesis import NotLanded
 
-T = TypeVar("T")
 
-
-class _Call(Future[T]):
+class _Call[T](Future[T]):
     """A future that knows whether the caller has asked for its outcome."""
 
     was_seen = False
@@ -34,7 +32,7 @@ class CallsBeside:
     def __init__(self) -> None:
         self._calls: list[_Call[Any]] = []
 
-    def start(self, function: Callable[[], T], on_end: Callable[[], object]) -> Future[T]:
+    def start[T](self, function: Callable[[], T], on_end: Callable[[], object]) -> Future[T]:
         """Run `function` in another thread, and then `on_end`."""
         call = _Call[T]()
 

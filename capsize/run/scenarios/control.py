@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Generator, Iterable, Mapping
 from concurrent.futures import Future
 from contextlib import AbstractContextManager
-from typing import Any, Literal, TypeVar
+from typing import Any, Literal
 
 from capsize.checker.liveness.duty import Duty
 from capsize.cluster.cluster import leading
@@ -32,7 +32,6 @@ from capsize.run.scenarios.recording import HiddenBySnapshot, Recording, WantsSn
 from capsize.text.joining import joined
 from capsize.waiter import Waiter
 
-T = TypeVar("T")
 Nodes = Node | str | Iterable[Node | str]
 
 POLL_S, MAX_POLL_S, POLL_SHARE = 0.02, 0.1, 0.1
@@ -213,7 +212,7 @@ class ClusterControl:
         self._leader = self.node(name)
         return self._leader
 
-    def _until_started(
+    def _until_started[T](
         self, condition: Callable[[], T], within_s: float, nodes: Collection[Node], reason: str
     ) -> T | None:
         """Like `until`, but the time counts only from when these nodes have started, within their limit for that."""
@@ -294,14 +293,16 @@ class ClusterControl:
             self._lacking.append(field)
 
     # -- waiting -----------------------------------------------------------------------------------------------------
-    def until(self, condition: Callable[[], T], within_s: float | None = None, reason: str = "a scenario") -> T | None:
+    def until[T](
+        self, condition: Callable[[], T], within_s: float | None = None, reason: str = "a scenario"
+    ) -> T | None:
         """Return the first true result of `condition`; None if there was none in time, by default several elections."""
         __tracebackhide__ = True
         within_s = self.run.probes.limits.usual_s if within_s is None else within_s
         began_s = self.waiter.now_s()
         return self._until(condition, began_s, began_s + within_s, reason)
 
-    def _until(self, condition: Callable[[], T], began_s: float, end_s: float, reason: str) -> T | None:
+    def _until[T](self, condition: Callable[[], T], began_s: float, end_s: float, reason: str) -> T | None:
         __tracebackhide__ = True
         self.blocks.check(is_over=False)
 
@@ -359,7 +360,7 @@ class ClusterControl:
             self.left_behind += self.nodes_of(stuck)
             raise LeftBehind(f"{joined(stuck)} did not catch up")
 
-    def beside(self, call: Callable[[], T]) -> Future[T]:
+    def beside[T](self, call: Callable[[], T]) -> Future[T]:
         """Run `call` in another thread, for example to send requests that will block on a node."""
         return self._calls_beside.start(call, lambda: self.waiter.wake())
 
@@ -416,7 +417,7 @@ class ClusterControl:
 
     # -- faults and steps --------------------------------------------------------------------------------------------
     @block
-    def cut(self, nodes: Nodes, others: Nodes = (), *, shape: str = "isolate") -> Generator[InjectedFault, None, None]:
+    def cut(self, nodes: Nodes, others: Nodes = (), *, shape: str = "isolate") -> Generator[InjectedFault]:
         """Cut `nodes` off from `others`, by default from all other nodes, during the block.
 
         The block starts before the cut has been probed. With the default shape, messages in flight are lost. With the

@@ -130,14 +130,14 @@ class ManualNemesis:
     @block
     def __call__(
         self, /, fault: str | Fault, on: Target = None, *, at: str | None = None, **fields: Any
-    ) -> Generator[InjectedFault, None, None]:
+    ) -> Generator[InjectedFault]:
         """Inject a fault, and heal it at the end of the block. Raises NotLanded if either is not confirmed."""
         __tracebackhide__ = True
         with self.healing(self.strike(fault, on, at=at, **fields)) as injected:
             yield injected
 
     @block
-    def healing(self, injected: InjectedFault) -> Generator[InjectedFault, None, None]:
+    def healing(self, injected: InjectedFault) -> Generator[InjectedFault]:
         """Heal a fault at the end of the block."""
         __tracebackhide__ = True
         try:

@@ -174,7 +174,7 @@ class ScenarioPlayer:
         try:
             with self._waiter.measure(f"the scenario {name}"), recording.recorded():
                 self._try(function, recording, number, waiter, tries, kind)
-        except (NotLanded, Refused, StoreError):
+        except NotLanded, Refused, StoreError:
             pass
         except BaseException as error:  # pytest's failures are no Exception
             log.exception("the scenario %s broke", name)

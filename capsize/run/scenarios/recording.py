@@ -47,7 +47,7 @@ class Recording:
         self.write("skip", landed=False, detail={"reason": reason, **more})
 
     @contextlib.contextmanager
-    def recorded(self) -> Generator[Recording, None, None]:
+    def recorded(self) -> Generator[Recording]:
         """Record the block as landed if it ends normally, and as skipped if it raises NotLanded or Refused."""
         __tracebackhide__ = True
         self.write("intend", detail={})

@@ -138,7 +138,7 @@ class Requests:
         return [each for each in fillers if each.queries()]
 
     @contextlib.contextmanager
-    def load(self, rate: float | None = None) -> Generator[Load, None, None]:
+    def load(self, rate: float | None = None) -> Generator[Load]:
         """Run the random load during the block. Several threads may be in such a block at once."""
         if rate is None and (self.paused_load is not None or self._source is None):
             load = self._share_load()

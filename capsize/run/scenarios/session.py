@@ -115,7 +115,7 @@ class Session(ClusterControl):
         waiter: Waiter,
         record: Record | None = None,
         kind: type[Scenario] | None = None,
-    ) -> Generator[None, None, None]:
+    ) -> Generator[None]:
         """Attribute all faults and steps of the block to a scenario of this `kind`, and heal these faults at the end.
 
         Then raise what the scenario itself may never notice, such as an exception in a call of `beside`.
@@ -272,7 +272,7 @@ class Session(ClusterControl):
     @block
     def hold(
         self, node: Nodes, at: str | Sequence[str], seconds: float = HOLD_S, *, times: int = 1, required: bool = True
-    ) -> Generator[Callable[[], object], None, None]:
+    ) -> Generator[Callable[[], object]]:
         """Delay each node's next file operation that matches `at`, such as "before rename *.tmp", for `seconds`.
 
         Only the server thread that makes the call waits; with `times`, so do later such calls. Yields a function that
@@ -293,7 +293,7 @@ class Session(ClusterControl):
                 holds.close()
 
     @contextlib.contextmanager
-    def _hold(self, node: Node, patterns: list[str], seconds: float, times: int) -> Generator[None, None, None]:
+    def _hold(self, node: Node, patterns: list[str], seconds: float, times: int) -> Generator[None]:
         __tracebackhide__ = True
         with self.step("hold", node, at=patterns, seconds=seconds) as step:
             node.disk.hold(patterns, seconds, times)
@@ -306,14 +306,14 @@ class Session(ClusterControl):
             step.seen = {"point": held[0].point}
 
     @block
-    def delay(self, nodes: Nodes, ms: float = DELAY_MS) -> Generator[None, None, None]:
+    def delay(self, nodes: Nodes, ms: float = DELAY_MS) -> Generator[None]:
         """Delay all messages to these nodes during the block."""
         __tracebackhide__ = True
         with self.nemesis(Shaping(self.names_of(nodes), "in", delay_ms=ms)):
             yield
 
     @block
-    def arm(self, node: Nodes, point: str, *, fail: bool = False) -> Generator[ArmedFault, None, None]:
+    def arm(self, node: Nodes, point: str, *, fail: bool = False) -> Generator[ArmedFault]:
         """Kill a node at a crash point, such as "after rename *.tmp"; with `fail`, let that operation fail instead.
 
         The block begins at once. At its end the node is restarted, if the point has come. If it has not, and the block
@@ -413,7 +413,7 @@ class Session(ClusterControl):
         races.keep_objects_busy(self)
 
     @block
-    def load(self, *, rate: float | None = None) -> Generator[Load, None, None]:
+    def load(self, *, rate: float | None = None) -> Generator[Load]:
         """Run the random load in the background during the block, with `concurrency` clients for each node."""
         __tracebackhide__ = True
         with self.requests.load(rate) as load:

@@ -93,7 +93,7 @@ class Steps:
             return facts | {"nodes": [node.name for node in pending]}
 
     @contextlib.contextmanager
-    def _taking(self, step: SurvivalStep) -> Generator[dict[str, Any], None, None]:
+    def _taking(self, step: SurvivalStep) -> Generator[dict[str, Any]]:
         """Yield facts that get the probes of the step's faults."""
         run, probes = self._session.run, list[dict[str, Any]]()
         if FAULTS[step] in run.config.skipped_faults:
@@ -141,7 +141,7 @@ class Steps:
                 if not (taken and watch.evidence()) and session.compaction.snapshot(node) is None:
                     raise NotLanded(session.compaction.why_none or f"{node.name} showed no snapshot")
                 taken.append(node.name)
-            except (NotLanded, Refused):
+            except NotLanded, Refused:
                 if not taken:
                     raise
         return taken

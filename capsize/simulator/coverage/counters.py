@@ -58,7 +58,7 @@ class Counters:
 
 
 @contextmanager
-def collect_counters(command: str, files: str) -> Generator[Counters, None, None]:
+def collect_counters(command: str, files: str) -> Generator[Counters]:
     """Let the drivers that start within the block write their counters to a temporary folder."""
     if command.lower().endswith(".wasm"):
         raise UsageError("--coverage: does not work in WebAssembly, where a node never exits to write its counters")

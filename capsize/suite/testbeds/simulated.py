@@ -103,7 +103,7 @@ def close_drivers() -> None:
 
 
 @contextmanager
-def show_driver_stderr(command: str) -> Generator[None, None, None]:
+def show_driver_stderr(command: str) -> Generator[None]:
     """Copy what the driver of this process writes to its stderr to that of capsize, at the end at the latest."""
     core = driver(command).core
     if isinstance(core, Driver):

@@ -30,7 +30,7 @@ def open_workers(
     *,
     clusters: Sequence[RunConfig] = (),
     overbook: bool = False,
-) -> Generator[Workers, None, None]:
+) -> Generator[Workers]:
     """Yield the workers of --workers: `auto`, a number of local processes, or the address of a Dask scheduler.
 
     If the tasks start real nodes, `clusters` has the config of a run for each system. Other tasks only compute.

@@ -41,7 +41,7 @@ FILES_WITH_PATHS = ("run.json", "report.html")
 
 
 @contextlib.contextmanager
-def connect(address: str, log: Callable[[str], object]) -> Generator[DaskWorkers, None, None]:
+def connect(address: str, log: Callable[[str], object]) -> Generator[DaskWorkers]:
     """Yield the workers of the scheduler at `address`. Raises BackendError if it has none."""
     if importlib.util.find_spec("distributed") is None:
         raise UsageError("--workers: a scheduler's address needs Dask: pip install distributed")

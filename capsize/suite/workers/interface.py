@@ -5,13 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from concurrent.futures import Future
 from dataclasses import dataclass
-from typing import Any, Generic, Protocol, TypeVar
-
-GIVEN = TypeVar("GIVEN", contravariant=True)
-RESULT = TypeVar("RESULT", covariant=True)
+from typing import Any, Protocol
 
 
-class Task(Protocol[GIVEN, RESULT]):
+class Task[GIVEN, RESULT](Protocol):
     """Work for any process: it can be pickled, and writes files only below its `root`, if it has one."""
 
     def execute(self, given: GIVEN, /) -> RESULT:
@@ -20,7 +17,7 @@ class Task(Protocol[GIVEN, RESULT]):
 
 
 @dataclass(frozen=True, slots=True)
-class Call(Generic[GIVEN, RESULT]):
+class Call[GIVEN, RESULT]:
     """The task of calling a function that writes no files."""
 
     function: Callable[[GIVEN], RESULT]
@@ -35,7 +32,7 @@ class Workers(Protocol):
     @property
     def size(self) -> int: ...
 
-    def submit(self, task: Task[Any, RESULT], given: Any) -> Future[RESULT]:
+    def submit[RESULT](self, task: Task[Any, RESULT], given: Any) -> Future[RESULT]:
         """Start a task; may return only after the task has ended."""
         ...
 
@@ -49,7 +46,7 @@ class InProcess:
 
     size = 1
 
-    def submit(self, task: Task[Any, RESULT], given: Any) -> Future[RESULT]:
+    def submit[RESULT](self, task: Task[Any, RESULT], given: Any) -> Future[RESULT]:
         """Run the task now."""
         future: Future[RESULT] = Future()
         try:

@@ -148,7 +148,7 @@ class Processes:
             process = self._take_process()
             try:
                 answer = process.execute(request)
-            except (EOFError, OSError):
+            except EOFError, OSError:
                 self._processes.remove(process)
                 process.dismiss()
                 code = process.remove()

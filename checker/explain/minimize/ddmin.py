@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
-from typing import Any, TypeVar
+from typing import Any
 
 from capsize.checker.budget import Budget
 from capsize.checker.linearizability.general import decide_general, decide_operations
@@ -17,8 +17,6 @@ from capsize.checker.linearizability.wgl import decide_wgl
 from capsize.checker.models.model import Model
 from capsize.history.columns import History
 from capsize.history.operation import Operation
-
-T = TypeVar("T")
 
 STEPS_EACH = 10_000
 """Most steps for one question, so that a hard one leaves enough for the others."""
@@ -75,7 +73,7 @@ class SearchBudget:
         return isinstance(outcome, Illegal)
 
 
-def smallest(
+def smallest[T](
     items: list[T],
     attempt: Callable[[list[T]], list[T] | None],
     *,
@@ -107,7 +105,7 @@ def smallest(
     return items
 
 
-def without_groups(
+def without_groups[T](
     items: list[T], groups: list[list[T]], holds: Callable[[list[T]], bool], gives_up: Callable[[], bool], size: int = 0
 ) -> list[T]:
     """Return `items` without as many of the groups as possible, so that the rest still `holds`; see `smallest`."""
@@ -120,7 +118,7 @@ def without_groups(
     return rest(smallest(groups, lambda kept: kept if holds(rest(kept)) else None, size=size, gives_up=gives_up))
 
 
-def fewest(items: Sequence[T], fails: Callable[[list[T]], bool]) -> list[T]:
+def fewest[T](items: Sequence[T], fails: Callable[[list[T]], bool]) -> list[T]:
     """Return few of `items` with which a run still fails.
 
     Without one item a run takes another course, in which an item that was needed may not be. So single items are tried

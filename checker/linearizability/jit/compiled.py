@@ -21,7 +21,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from functools import cache, cached_property
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import numpy as np
 
@@ -31,8 +31,6 @@ from capsize.errors import in_words
 
 log = logging.getLogger(__name__)
 _lock = threading.RLock()
-T = TypeVar("T")
-R = TypeVar("R")
 
 UNCOMPILED_FACTOR = 100
 """A history this many times longer than the shortest one worth loading machine code for is worth compiling at once."""
@@ -204,7 +202,7 @@ def compilation_allowed() -> bool:
     return os.environ.get("CAPSIZE_COMPILE", "1") != "0" and os.environ.get("NUMBA_DISABLE_JIT", "0") in ("", "0")
 
 
-def in_threads(function: Callable[[T], R], items: Sequence[T], threads: int) -> Iterator[R]:
+def in_threads[T, R](function: Callable[[T], R], items: Sequence[T], threads: int) -> Iterator[R]:
     """Yield the result for each item, in order. Threads pay only for compiled kernels, which release the GIL."""
     if min(threads, len(items)) < 2:
         yield from map(function, items)

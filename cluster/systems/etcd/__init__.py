@@ -171,7 +171,7 @@ class Etcd(System):
         try:
             argv = [str(self.binary()), flag, "--version"]
             return subprocess.run(argv, capture_output=True, timeout=10, check=False).returncode == 0
-        except (OSError, subprocess.SubprocessError):
+        except OSError, subprocess.SubprocessError:
             return False
 
     def install(self, node: Node) -> None:
@@ -190,7 +190,7 @@ class Etcd(System):
             try:
                 get_json(first.listen("peer"), "/version", timeout_s=deadline - time.monotonic())
                 break
-            except (OSError, DefiniteError, HTTPException):
+            except OSError, DefiniteError, HTTPException:
                 time.sleep(0.01)
         self._begun = self._begun or node is not first
 

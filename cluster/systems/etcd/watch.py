@@ -132,5 +132,5 @@ def _value(text: str) -> Value:
         if data.isdigit() and not data.startswith(b"0"):  # as most are; `json` takes ten times as long
             return int(data)
         return freeze(json.loads(data))
-    except (ValueError, TypeError, RecursionError):
+    except ValueError, TypeError, RecursionError:
         return data.decode(errors="backslashreplace")

@@ -5,9 +5,9 @@ from __future__ import annotations
 import random
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, fields, replace
-from inspect import signature
-from typing import Any, ClassVar, Concatenate, ParamSpec
+from typing import Any, ClassVar, Concatenate
 
+from capsize.class_loader.signature import signature_of
 from capsize.nemesis.active import ActiveFaults, Errors
 from capsize.nemesis.catching_up import catching_up
 from capsize.nemesis.fault import Fault, Plan, Situation, Skip
@@ -15,7 +15,6 @@ from capsize.nemesis.faults.composite.steps import FaultSteps
 from capsize.nemesis.faults.partition import split
 from capsize.nemesis.target import Target
 
-P = ParamSpec("P")
 Details = Mapping[str, Any] | None
 """What the function of a composite fault returns: details for the history line that records the heal."""
 Aim = Callable[[tuple[str, ...], Situation, random.Random], Plan | Skip]
@@ -66,7 +65,7 @@ class Composite(Fault):
         return active.links.heal(number) | super().heal(number, plan, active)  # type: ignore[safe-super]
 
 
-def composite(
+def composite[**P](
     name: str, plain: type[Fault], **values: Any
 ) -> Callable[[Callable[Concatenate[FaultSteps, P], Details]], Callable[Concatenate[Target, P], Fault]]:
     """Return a decorator that turns a function into the fault `name`.
@@ -97,7 +96,7 @@ def composite(
 
 
 def _defaults_of(function: Callable[..., Details]) -> dict[str, Any]:
-    _, *parameters = signature(function).parameters.values()
+    _, *parameters = signature_of(function).parameters.values()
     return {parameter.name: parameter.default for parameter in parameters}
 
 

@@ -8,7 +8,6 @@ is still in effect.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Sequence
-from typing import TypeVar
 
 from capsize.checker.cluster.probe_text import BYPASSED, in_a_sentence
 from capsize.cluster.link_quality import LinkQuality
@@ -21,7 +20,6 @@ from capsize.nemesis.faults.process import stop_gracefully
 from capsize.nemesis.state.connectivity import Cuts
 from capsize.waiter import POLL_S
 
-T = TypeVar("T")
 Confirm = Callable[[Errors, Callable[[], Probe]], Wait]
 """Records the injection with its errors, and then the probe."""
 
@@ -111,7 +109,9 @@ class FaultSteps:
         """Wait."""
         self.active.waiter.sleep(seconds, f"the fault {self._fault.word}")
 
-    def until(self, condition: Callable[[], T], within_s: float, reason: str, *, every_s: float = POLL_S) -> T | None:
+    def until[T](
+        self, condition: Callable[[], T], within_s: float, reason: str, *, every_s: float = POLL_S
+    ) -> T | None:
         """Return the first true result of `condition`; None if there was none in time."""
         return self.active.waiter.result_of(condition, within_s, reason, every_s=every_s)
 

@@ -11,8 +11,8 @@ import shlex
 import subprocess
 import sys
 from collections.abc import Callable
-from contextlib import suppress
 from compression import zstd
+from contextlib import suppress
 from pathlib import Path
 
 import pytest

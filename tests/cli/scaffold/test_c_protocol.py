@@ -40,7 +40,9 @@ int main(void) { return serve("{\"protocol\": 1}"); }
 
 def built(folder: Path, *flags: str) -> Driver:
     (folder / "driver.c").write_text(DRIVER)
-    subprocess.run(["cc", "-std=gnu23", *flags, "-I", TEMPLATES / "c", "-o", "driver", "driver.c"], cwd=folder, check=True)
+    subprocess.run(
+        ["cc", "-std=gnu23", *flags, "-I", TEMPLATES / "c", "-o", "driver", "driver.c"], cwd=folder, check=True
+    )
     return Driver(str(folder / "driver"))
 
 

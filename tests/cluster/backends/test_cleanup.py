@@ -56,7 +56,7 @@ def left(label: str) -> list[str]:
         try:
             if process.environ().get("CAPSIZE_RUN") == label and process.status() != psutil.STATUS_ZOMBIE:
                 found.append(str(process))
-        except (psutil.Error, OSError):
+        except psutil.Error, OSError:
             continue
     found += [line for line in Path("/proc/mounts").read_text().splitlines() if f"capsize-{label}-" in line]
     if runtime_dir().joinpath(f"{label}.json").exists():

@@ -57,7 +57,7 @@ NO_ANSWER = (
 
 
 @contextmanager
-def running(system: System, ready_s: float = 60, needs: Sequence[str] = ()) -> Generator[Cluster, None, None]:
+def running(system: System, ready_s: float = 60, needs: Sequence[str] = ()) -> Generator[Cluster]:
     try:
         system.prepare()
     except AdapterError as error:
@@ -183,7 +183,7 @@ def accepts(client: Client, value: int) -> bool:
     """Say whether a write succeeds there."""
     try:
         return ask(opened(client, 3.0), "write", "x", value) is None
-    except (OSError, DefiniteError, HttpStatusError, HTTPException):
+    except OSError, DefiniteError, HttpStatusError, HTTPException:
         return False
     finally:
         client.close()

@@ -109,7 +109,7 @@ class Cluster:
         while time.monotonic() < deadline:
             try:
                 said = [self.status(name) for name in self.names]
-            except (OSError, NotDone):
+            except OSError, NotDone:
                 continue
             if len({(s["applied_index"], s["last_index"]) for s in said}) == 1:
                 return said

@@ -126,7 +126,7 @@ def _read_each(lines: list[bytes], unread: dict[str, None] | None = None) -> lis
             events += [event for _, event in reader.feed(line.decode(), number)]
             if reader.is_open or len(events) != number:
                 return None
-    except (EdnError, UnicodeDecodeError):
+    except EdnError, UnicodeDecodeError:
         return None
     if unread is not None:
         unread.update(reader.unread)

@@ -227,7 +227,7 @@ def _number(token: str) -> int | float | str:
             if math.isfinite(number):
                 return int(number) if number.is_integer() else number
             return "##Inf" if number > 0 else "##-Inf"
-    except (ValueError, ArithmeticError):
+    except ValueError, ArithmeticError:
         pass
     raise EdnError(f"{token[:30]!r} is not a number")
 

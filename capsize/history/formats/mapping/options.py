@@ -126,7 +126,7 @@ def opened(item: Any) -> Any:
     if isinstance(item, str) and item[:1] in ("{", "["):
         try:
             return json.loads(item)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             return item
     if type(item) is Unordered and all(isinstance(entry, tuple) and len(entry) == 2 for entry in item):
         return {str(name): value for name, value in item}

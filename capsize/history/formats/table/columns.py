@@ -148,7 +148,7 @@ def _integers(items: Sequence[Any], *, are_ends: bool) -> Ints | None:
         if is_text:
             items = integers_in(items) or list(map(int, items, repeat(10)))
         return np.array(array("q", items))
-    except (TypeError, ValueError, OverflowError):
+    except TypeError, ValueError, OverflowError:
         return None
 
 

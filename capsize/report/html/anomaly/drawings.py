@@ -9,7 +9,7 @@ import logging
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from capsize.checker.explain.linearizations import (
     PartialLinearization,
@@ -39,7 +39,6 @@ from capsize.trace.requests import Request
 log = logging.getLogger(__name__)
 MAX_PICTURES = 6
 """Anomalies with a drawing of messages: the first of each name."""
-T = TypeVar("T")
 
 
 class Point(NamedTuple):
@@ -106,7 +105,7 @@ def draw(
     return drawn
 
 
-def tried(make: Callable[[], T], notes: list[str], problem: str) -> T | None:
+def tried[T](make: Callable[[], T], notes: list[str], problem: str) -> T | None:
     """Return `make()`; if it raises, add `problem` to `notes` and return None."""
     try:
         return make()

@@ -47,14 +47,14 @@ def _minority_with(session: Session, node: Node) -> list[Node]:
 
 
 @contextlib.contextmanager
-def _paused(session: Session, nodes: Node | list[Node]) -> Generator[None, None, None]:
+def _paused(session: Session, nodes: Node | list[Node]) -> Generator[None]:
     """Let messages pile up and timeouts pass during the block, if nodes may be paused."""
     with session.nemesis("pause-process", on=nodes) if session.can("pause-process") else contextlib.nullcontext():
         yield
 
 
 @contextlib.contextmanager
-def _timed_out_together(session: Session, nodes: list[Node], share: float) -> Generator[None, None, None]:
+def _timed_out_together(session: Session, nodes: list[Node], share: float) -> Generator[None]:
     """Let the timeouts of these nodes pass at once. In the block, their messages take this share of an election."""
     election_s = session.election_s()
     with contextlib.ExitStack() as slow:
@@ -349,7 +349,7 @@ def _contest(
 
 
 @contextlib.contextmanager
-def _blocking(session: Session, leader: Node) -> Generator[None, None, None]:
+def _blocking(session: Session, leader: Node) -> Generator[None]:
     """Leave a bare majority of other nodes, of which only one hears the leader."""
     others, majority = session.others(leader), len(session.voters()) // 2 + 1
     spare = others[majority:]

@@ -86,7 +86,7 @@ def stale_acknowledgements(session: Session) -> None:
 
 
 @contextlib.contextmanager
-def _cut_but_hearing(session: Session, nodes: list[Node], heard: Node) -> Generator[None, None, None]:
+def _cut_but_hearing(session: Session, nodes: list[Node], heard: Node) -> Generator[None]:
     """Cut nodes off, but let the messages of one other node still reach them."""
     with session.cut(heard, nodes, shape="deaf"), session.cut(nodes, session.others(nodes, heard)):
         yield

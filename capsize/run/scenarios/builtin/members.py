@@ -246,7 +246,7 @@ def leader_leaves_and_restarts(session: Session) -> None:
 
 
 @contextlib.contextmanager
-def _expecting_leader(session: Session, who: str) -> Generator[None, None, None]:
+def _expecting_leader(session: Session, who: str) -> Generator[None]:
     """Fail if the block finds no leader. The liveness check does not know the majority while a node is removed."""
     try:
         yield

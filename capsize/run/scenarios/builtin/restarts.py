@@ -174,7 +174,7 @@ def _tear_writes(session: Session, objects: Objects) -> None:
 
 
 @contextlib.contextmanager
-def _unsynced_writes(session: Session, objects: Objects) -> Generator[None, None, None]:
+def _unsynced_writes(session: Session, objects: Objects) -> Generator[None]:
     """Keep each voter between a write and its fsync during the block. If that cannot be done, let clients write."""
     if not session.has("status") or not session.can("slow-disk:fsync"):
         with session.load():

@@ -42,7 +42,7 @@ def _send_tail(stage: Stage) -> None:
 
 
 @contextlib.contextmanager
-def _with_appended_tail(stage: Stage) -> Generator[None, None, None]:
+def _with_appended_tail(stage: Stage) -> Generator[None]:
     """Send a leader its commands, and require after the block that its log has grown."""
     session, node = stage.session, stage.node
     watch = session.watch(node) if stage.was_leader else None
@@ -61,13 +61,13 @@ def _require_accepted(stage: Stage) -> None:
 
 
 @contextlib.contextmanager
-def cut(stage: Stage) -> Generator[None, None, None]:
+def cut(stage: Stage) -> Generator[None]:
     with stage.session.cut(stage.node), _with_appended_tail(stage):
         yield
 
 
 @contextlib.contextmanager
-def open_change(stage: Stage) -> Generator[None, None, None]:
+def open_change(stage: Stage) -> Generator[None]:
     """The leader alone logs the removal of another voter, and then its commands."""
     session, node = stage.session, stage.node
     stage.leaving, watch = session.rng.choice(session.others(node)), session.watch(node)
@@ -81,7 +81,7 @@ def open_change(stage: Stage) -> Generator[None, None, None]:
 
 
 @contextlib.contextmanager
-def deaf(stage: Stage) -> Generator[None, None, None]:
+def deaf(stage: Stage) -> Generator[None]:
     """A leader's entries still leave. Then it falls silent, or its heartbeats would prevent an election."""
     session, node = stage.session, stage.node
     with session.cut(node, shape="deaf"), _with_appended_tail(stage), contextlib.ExitStack() as muted:
@@ -91,14 +91,14 @@ def deaf(stage: Stage) -> Generator[None, None, None]:
 
 
 @contextlib.contextmanager
-def mute(stage: Stage) -> Generator[None, None, None]:
+def mute(stage: Stage) -> Generator[None]:
     """What it sends arrives when it returns: a leader's entries then belong to an old term."""
     with stage.session.cut(stage.node, shape="mute"), _with_appended_tail(stage):
         yield
 
 
 @contextlib.contextmanager
-def killed(stage: Stage) -> Generator[None, None, None]:
+def killed(stage: Stage) -> Generator[None]:
     if stage.tail is not None:
         stage.commands = stage.tail.submit(stage.node)
     with stage.session.nemesis("kill", on=stage.node):
@@ -106,14 +106,14 @@ def killed(stage: Stage) -> Generator[None, None, None]:
 
 
 @contextlib.contextmanager
-def removed(stage: Stage) -> Generator[None, None, None]:
+def removed(stage: Stage) -> Generator[None]:
     stage.session.remove_member(stage.node)
     yield
     stage.session.add_member(stage.node)
 
 
 @contextlib.contextmanager
-def paused(stage: Stage) -> Generator[None, None, None]:
+def paused(stage: Stage) -> Generator[None]:
     """It wakes up to its clients' requests and the others' messages at once."""
     with stage.session.nemesis("pause-process", on=stage.node):
         _send_tail(stage)
@@ -122,7 +122,7 @@ def paused(stage: Stage) -> Generator[None, None, None]:
 
 
 @contextlib.contextmanager
-def stuck_disk(stage: Stage) -> Generator[None, None, None]:
+def stuck_disk(stage: Stage) -> Generator[None]:
     """A leader whose heartbeats need no disk is muted, so that the others replace it. It still receives."""
     session, node = stage.session, stage.node
     election_s = session.election_s() if stage.was_leader else 0.0
@@ -139,7 +139,7 @@ def stuck_disk(stage: Stage) -> Generator[None, None, None]:
 
 
 @contextlib.contextmanager
-def slow_sync(stage: Stage) -> Generator[None, None, None]:
+def slow_sync(stage: Stage) -> Generator[None]:
     """Many leaders wait for their own sync before each answer. So hundreds of entries get shorter stalls."""
     session = stage.session
     stall_s = SLOW_SYNC_ELECTIONS * session.election_s() / (10 if stage.parts.size == "hundreds" else 1)
@@ -148,7 +148,7 @@ def slow_sync(stage: Stage) -> Generator[None, None, None]:
 
 
 @contextlib.contextmanager
-def slow_apply(stage: Stage) -> Generator[None, None, None]:
+def slow_apply(stage: Stage) -> Generator[None]:
     """The syncs of files other than its log are held. So it may commit entries, but not apply them."""
     session, node = stage.session, stage.node
     watch = session.watch(node)
@@ -172,7 +172,7 @@ def slow_apply(stage: Stage) -> Generator[None, None, None]:
 
 
 @contextlib.contextmanager
-def late(stage: Stage) -> Generator[None, None, None]:
+def late(stage: Stage) -> Generator[None]:
     """A leader is muted while replies are still on their way to it, so it hears of a majority that it has lost."""
     session, node = stage.session, stage.node
     if not stage.was_leader:

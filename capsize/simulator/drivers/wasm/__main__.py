@@ -70,7 +70,7 @@ def main() -> None:
             sys.stdout.buffer.flush()
     except Spinning as spinning:  # the node would spin again after each restart, so the whole driver ends
         sys.exit(str(spinning))
-    except (KeyboardInterrupt, BrokenPipeError):
+    except KeyboardInterrupt, BrokenPipeError:
         pass  # capsize has ended
 
 
