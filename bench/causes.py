@@ -9,8 +9,6 @@ line for each. `python bench/own_server.py NAME --figures new.jsonl --store DIR`
 figures/cause_labels.json (model-labelled) has its family for the run's bug.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import pickle

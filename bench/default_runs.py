@@ -1,7 +1,5 @@
 """The runs that a user makes first, for benchmarks that make and record them one by one."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -9,8 +9,6 @@ each of six edits of timing or randomness, and after the fix. The figures are co
 Each replay adds a line to FILE. With --work, the same command continues without shrinking again.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import shutil

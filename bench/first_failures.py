@@ -7,8 +7,6 @@ uses its own copy of the servers. Both releases take turns, and stop at their fi
 FILE, so the same command continues after an interruption. `repair_loop.py --runs STORE` shrinks the failed runs.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import random

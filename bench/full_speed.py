@@ -1,7 +1,5 @@
 """What capsize costs for each operation at full speed against etcd (`measure.py full-speed`)."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

@@ -6,8 +6,6 @@ valid, invalid and undecided. If a checker and its oracle disagree, it prints th
 history at the end; exit code 1.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import sys

@@ -13,8 +13,6 @@ events, -1 if it never returned · status: o ok, f cas failed, u unknown · out:
 initial value; strings of maps begin with `=`. The first line, after `#`, says how the history was made.
 """
 
-from __future__ import annotations
-
 import heapq
 import itertools
 import random

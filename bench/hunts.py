@@ -11,8 +11,6 @@ so read the findings before you count them. With `--whole`, a hunt goes on to it
 ended if you delete its line in FILE, and give the same `--store`.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import re

@@ -23,8 +23,6 @@ Porcupine is built from its Go module; adya, which checks transactions, is used 
 Where a peer is missing, its columns stay empty.
 """
 
-from __future__ import annotations
-
 import argparse
 import csv
 import json

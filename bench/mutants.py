@@ -8,8 +8,6 @@ an upgrade or an operator's step are left out. To save time, this installation f
 and the other tests only if that one does not fail. Each has the seed that it has in the whole run.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import subprocess

@@ -11,8 +11,6 @@ The kernel's threads and containers do not count, because they may work for the 
 processes outside it cannot be seen.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import threading

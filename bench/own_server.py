@@ -15,8 +15,6 @@ invalid. A campaign begins with the first default run; its later runs are made o
 default runs. `--without` removes keys from a copy of system.toml, such as hooks.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import math

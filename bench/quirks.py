@@ -9,8 +9,6 @@ Each measurement adds a line to the figures, so the same command continues after
 measured twice: after a change of capsize, begin another one.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import shlex

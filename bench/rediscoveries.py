@@ -9,8 +9,6 @@ docs/findings.md. findings/README.md explains the keys. Runs that could not star
 library, one run here is a hundred in virtual time, or as many as the entry's `runs`.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import shlex

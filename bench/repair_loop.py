@@ -9,8 +9,6 @@ it. All run one cluster at a time. Each bug adds a line to FILE, so the same com
 `--runs` takes the failed run from the store of `own_server.py` or `first_failures.py`, if that has one.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -7,8 +7,6 @@ Both releases make the default run of a server without bugs, one after the other
 the other one has. The CPU time is that of the whole machine, so it includes the servers and their containers.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -1,7 +1,5 @@
 """How well simulations and hunts use their workers (`measure.py workers`)."""
 
-from __future__ import annotations
-
 import json
 import pickle
 import random

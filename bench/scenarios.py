@@ -6,8 +6,6 @@
 Each measurement adds a line to FILE.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import random

@@ -6,8 +6,6 @@
 Read the first run's screens, and name the bugs that they show with `--fixed`. Each run adds a line to FILE.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import random

@@ -11,8 +11,6 @@ that of the whole command; the servers are built before.
 recorded. The last line has the ratio of their times.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import statistics

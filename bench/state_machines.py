@@ -8,8 +8,6 @@ later, or never. A broken server forgets its last changes once, late in the run.
 commands with unknown outcomes explain the loss.
 """
 
-from __future__ import annotations
-
 import copy
 import heapq
 import itertools

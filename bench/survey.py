@@ -13,8 +13,6 @@ first verdict. An invalid run has `bugs`, the names of the findings that explain
 An unknown run has `remedy`: whether the remedy that it names led to a verdict, and how.
 """
 
-from __future__ import annotations
-
 import argparse
 import fcntl
 import json

@@ -1,7 +1,5 @@
 """Everything that you need to write an adapter: `from capsize.adapter import Client, Command, …`."""
 
-from __future__ import annotations
-
 from capsize.cluster.client import Client
 from capsize.cluster.fetch.debian import from_debian, installed_from_debian, libraries_from_debian
 from capsize.cluster.fetch.packages import from_place, from_pypi

@@ -4,8 +4,6 @@ Each field is declared once, here, together with its command-line option: the co
 and the table in docs/reference/commands.md are made from it.
 """
 
-from __future__ import annotations
-
 import math
 import re
 import shlex

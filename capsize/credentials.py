@@ -5,8 +5,6 @@ where text leaves the process. The mask stays visible, so that a stored option s
 SECURITY.md says what counts as a secret.
 """
 
-from __future__ import annotations
-
 import contextlib
 import io
 import os

@@ -14,8 +14,6 @@
 Bugs of capsize itself raise plain exceptions, such as AssertionError, and keep their traceback.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from capsize.masking import Reach, masked

@@ -1,7 +1,5 @@
 """Switch Python's garbage collector off while many objects are created and kept: that saves much of the time."""
 
-from __future__ import annotations
-
 import gc
 from collections.abc import Generator
 from contextlib import contextmanager

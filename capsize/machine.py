@@ -1,7 +1,5 @@
 """The processors and the memory that capsize may use here, within the limits of its container (control groups)."""
 
-from __future__ import annotations
-
 import math
 import os
 from contextlib import suppress

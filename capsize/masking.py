@@ -4,8 +4,6 @@ A password such as `1234` or `leader` also occurs in capsize's own records, wher
 how widely a value is masked depends on the value: see `Reach`.
 """
 
-from __future__ import annotations
-
 import binascii
 import json
 import re

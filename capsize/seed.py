@@ -1,7 +1,5 @@
 """Named random streams, so that a new fault does not change what the workload generates, and vice versa."""
 
-from __future__ import annotations
-
 import hashlib
 import random
 

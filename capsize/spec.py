@@ -3,8 +3,6 @@
 The class is both the workload and the model (docs/reference/spec.md).
 """
 
-from __future__ import annotations
-
 from capsize.checker.spec.answers import ANY, any_order, including
 from capsize.checker.spec.arguments import seen, unique
 from capsize.checker.spec.definition import Spec, command, query

@@ -4,8 +4,6 @@ A thread belongs to the supervisor of the thread that made it. `checker/cluster/
 for the verdict.
 """
 
-from __future__ import annotations
-
 import logging
 import threading
 from collections.abc import Callable

@@ -3,8 +3,6 @@
 A reason completes "waiting for …", and names no node or key: it becomes a key of `run.json`.
 """
 
-from __future__ import annotations
-
 import contextlib
 import copy
 import math

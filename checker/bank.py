@@ -1,7 +1,5 @@
 """Transfers between accounts: no transfer may change the total of all accounts."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from fractions import Fraction

@@ -3,8 +3,6 @@
 A checker has no clock, so that the same history and the same budget give the same verdict everywhere.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 STEPS_DEFAULT = 40_000_000

@@ -6,8 +6,6 @@ A function takes the history and yields an `Anomaly` for each violation, the mos
 A checker gets a history with a restore or a forced recovery only if it has the attribute `takes_rollbacks = True`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Protocol

@@ -1,7 +1,5 @@
 """Classify the errors of failed operations by the few reasons that most systems share, for a summary."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterable

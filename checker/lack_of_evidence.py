@@ -1,7 +1,5 @@
 """Check that a history has enough evidence for its verdict to mean something."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from capsize.checker.models.model import Inconsistent, Model, SpecError

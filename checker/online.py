@@ -7,8 +7,6 @@ Once a prefix is illegal, every longer one is, so a binary search finds the firs
 A rollback ends this for the keys that were used before it: what they may lose is checked after the run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any

@@ -1,7 +1,5 @@
 """The client of a system: one logical process, connected to one node."""
 
-from __future__ import annotations
-
 import contextlib
 import contextvars
 import reprlib

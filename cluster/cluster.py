@@ -1,7 +1,5 @@
 """A running cluster: starts the system on all nodes, finds its leader, heals it and stops it."""
 
-from __future__ import annotations
-
 import functools
 import logging
 import os

@@ -1,7 +1,5 @@
 """What the nodes of a cluster that did not start can tell: their last errors, and where they listen."""
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

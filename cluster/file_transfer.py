@@ -1,7 +1,5 @@
 """Copies files between the controller and a node, in parts that fit a request to its agent."""
 
-from __future__ import annotations
-
 import io
 import secrets
 import sys

@@ -5,8 +5,6 @@ is seen as a member. A kill before that may leave data with which the server eit
 Deleting that data would lose votes and entries, so the next start tries both, as an operator would.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Sequence
 from dataclasses import replace

@@ -3,8 +3,6 @@
 A system whose `status` names no groups has one, which is called None everywhere.
 """
 
-from __future__ import annotations
-
 import re
 import threading
 from collections.abc import Collection, Mapping, Sequence

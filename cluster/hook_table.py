@@ -3,8 +3,6 @@
 A new hook needs a method of `System`, a row here, and its caller. Its arguments are read from the method.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Literal

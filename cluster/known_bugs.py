@@ -1,7 +1,5 @@
 """How an adapter declares the known bugs of its system (docs/how-to/ignore-known-bugs.md)."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """How a fault treats the packets of a link, and what a probe of the link sees."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 

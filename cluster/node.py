@@ -4,8 +4,6 @@ The node's agent executes each request. Faults call its parts directly: `node.di
 `node.agent.clock.set(5.0)`. Every request has a time limit, and raises BackendError with the node's name if it fails.
 """
 
-from __future__ import annotations
-
 import secrets
 import shlex
 import signal

@@ -1,7 +1,5 @@
 """A node as one user of it sees it: with other addresses, or with commands that are logged."""
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Callable
 from typing import Any

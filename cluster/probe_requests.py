@@ -1,7 +1,5 @@
 """The change and the query with which capsize tries a cluster outside the load. The workload chooses both."""
 
-from __future__ import annotations
-
 import copy
 import logging
 import time

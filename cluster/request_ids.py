@@ -5,8 +5,6 @@ operation into several requests, such as a read and a cas. So a `Transcript` kee
 operation is sent again, the transcript answers all but the last request, and that one goes out again with its id.
 """
 
-from __future__ import annotations
-
 import contextlib
 import secrets
 import threading

@@ -1,7 +1,5 @@
 """The roles of a system whose nodes run different programs, such as controllers and brokers."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 

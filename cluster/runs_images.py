@@ -1,7 +1,5 @@
 """What the backend, the cluster and the fingerprint ask of a system whose servers run in the user's images."""
 
-from __future__ import annotations
-
 from abc import abstractmethod
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext

@@ -1,7 +1,5 @@
 """Calls the hook `set_up_cluster` after the first start, and whenever all nodes start again without data."""
 
-from __future__ import annotations
-
 import logging
 import threading
 import time

@@ -3,8 +3,6 @@
 An adapter returns one from `System.library`. The sources are in systems/drivers/.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import re

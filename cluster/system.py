@@ -4,8 +4,6 @@ Write `name`, `install`, `command` and `client`. All other hooks are optional: `
 has. `choice` and `number` read options.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field

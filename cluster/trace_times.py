@@ -1,7 +1,5 @@
 """Takes skips of time out of a collected trace, so that its times are those of the host's monotonic clock."""
 
-from __future__ import annotations
-
 import re
 from bisect import bisect_right
 from collections.abc import Sequence

@@ -4,8 +4,6 @@ The second adapter has the options of the first one, changed by `--then`. Both d
 state, such as a token or the members that are joining. Clients always come from the first one.
 """
 
-from __future__ import annotations
-
 import contextlib
 import filecmp
 import inspect

@@ -3,8 +3,6 @@
 Every hold is noted before anything is done, so that a change that failed half-way is undone, too.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor

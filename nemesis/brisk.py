@@ -5,8 +5,6 @@ fast system gets many faults, and liveness mode holds the fault of a stalled one
 and skips of time cost little, so each of them has a queue of its own beside the other faults.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Decides whether a node has caught up. Faults, scenarios and the end of a run all use `Goal` for that."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 

@@ -3,8 +3,6 @@
 It works like a human operator: it finds a node that responds, sends the request, and checks the result.
 """
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import logging

@@ -5,8 +5,6 @@ trigger starts to wait for the trigger at that time. The steps of a queue share 
 and a crash at a point: the queue goes on beside them. Scenarios are left to the run.
 """
 
-from __future__ import annotations
-
 import itertools
 import logging
 import math

@@ -4,8 +4,6 @@ For a kill, the node kills itself at this point. For any other fault, the node p
 is injected, and the node continues. The process table shows both from outside.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The families of faults by which a campaign reports what it has covered."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from random import Random
 

@@ -6,8 +6,6 @@ through `ActiveFaults`. A probe observes the effect from outside (process table,
 command proves nothing.
 """
 
-from __future__ import annotations
-
 import functools
 import logging
 import random

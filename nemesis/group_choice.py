@@ -1,7 +1,5 @@
 """Chooses the Raft group whose leader and voters the target of a fault means."""
 
-from __future__ import annotations
-
 import random
 import threading
 from collections import Counter

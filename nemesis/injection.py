@@ -4,8 +4,6 @@ Each phase is recorded in the history; the intention before anything is done. A 
 too.
 """
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import math

@@ -1,7 +1,5 @@
 """The base class for faults that a user writes: three methods that act on one node."""
 
-from __future__ import annotations
-
 import logging
 import shlex
 from abc import abstractmethod

@@ -3,8 +3,6 @@
 Short faults never let a log be compacted past a node, a session expire, or an entry be applied long after its request.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

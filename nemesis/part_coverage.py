@@ -5,8 +5,6 @@ no reached scenario had, and then for the triples (combinatorial testing; Cohen 
 age counts as a further part, because a cluster's past changes what a scenario does.
 """
 
-from __future__ import annotations
-
 import itertools
 import math
 from collections import Counter

@@ -5,8 +5,6 @@ name has one value of each part: `leader/paused/commands/few/plain/votes`. `caps
 function for each value.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 While other faults are active, a transfer is the only way, because forcing an election needs a partition.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from capsize.waiter import Waiter

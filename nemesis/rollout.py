@@ -1,7 +1,5 @@
 """Schedules an upgrade: one step for each node, in a queue beside the other faults, whatever their mix."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace

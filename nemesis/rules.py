@@ -3,8 +3,6 @@
 tools/rules_page.py writes docs/reference/rules.md from this table. tests/selftest/test_rule_tests.py plays its rows.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Literal
 

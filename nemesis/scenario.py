@@ -4,8 +4,6 @@ A run plays the scenarios of its schedule one after the other, before all other 
 the faults that it injects are recorded like any others, with its number as `within`.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass

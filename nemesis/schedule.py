@@ -3,8 +3,6 @@
 Each kind of fault has its own random numbers and timeline. So another kind changes neither the others nor the requests.
 """
 
-from __future__ import annotations
-
 import json
 import random
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """The clock of a schedule. It stands still in liveness mode, so that no fault begins and none is healed."""
 
-from __future__ import annotations
-
 import math
 import threading
 

@@ -1,7 +1,5 @@
 """One step of a schedule: a fault with its time."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass, replace
 from typing import Any

@@ -3,8 +3,6 @@
 Service does not show that an election took place: writes may go on through other groups, or without Raft.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from capsize.history.clock import Clock

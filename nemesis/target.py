@@ -1,7 +1,5 @@
 """The targets of faults: nodes by role, number or name, chosen at the moment when the fault is injected."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Collection, Mapping, Sequence
 

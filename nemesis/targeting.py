@@ -1,7 +1,5 @@
 """Chooses the nodes that a step of the schedule hits, and records the step in the history."""
 
-from __future__ import annotations
-
 import logging
 import threading
 from collections.abc import Callable, Collection, Generator, Mapping

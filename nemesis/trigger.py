@@ -16,8 +16,6 @@ Triggers are polled, and notice an event about 20 ms later. A failpoint is exact
 (see `failpoint`).
 """
 
-from __future__ import annotations
-
 import logging
 import math
 import re

@@ -3,8 +3,6 @@
 What a test needs is asked for by a marker; without that it is skipped, and `fakes/skips.py` may then fail it.
 """
 
-from __future__ import annotations
-
 import functools
 import gc
 import os

@@ -1,7 +1,5 @@
 """The GitHub action: its script, run as GitHub runs it."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """ARCHITECTURE.md leads to files that exist, and to every package."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

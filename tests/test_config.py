@@ -1,7 +1,5 @@
 """The config of a run: it can be stored, read and turned into the command that repeats the run."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

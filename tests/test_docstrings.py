@@ -1,7 +1,5 @@
 """Examples in docstrings run, in every module that has some."""
 
-from __future__ import annotations
-
 import doctest
 import importlib
 import os

@@ -1,7 +1,5 @@
 """No module imports itself through others. `make lint` checks the layers; the contracts are in pyproject.toml."""
 
-from __future__ import annotations
-
 import grimp
 import networkx
 

@@ -1,7 +1,5 @@
 """The limits of a container count, in both versions of control groups."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """What is installed is the tree: every folder with modules is a package below the one name `capsize`."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Only a `realtime` test is retried: once, after UNKNOWN or a failed start, and each retry is printed."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

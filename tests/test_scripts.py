@@ -1,7 +1,5 @@
 """The Python files outside the package still import what they need of capsize."""
 
-from __future__ import annotations
-
 import ast
 import importlib
 from pathlib import Path

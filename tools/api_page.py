@@ -1,7 +1,5 @@
 """Write the part of docs/reference/python.md that describes the names in `__all__`, from their docstrings."""
 
-from __future__ import annotations
-
 import ast
 import inspect
 import textwrap

@@ -1,7 +1,5 @@
 """Write docs/findings.md, and the options beside each command in docs/findings/, from the files in findings/."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """Write docs/reference/invariants.md from the classes in checker/invariants/."""
 
-from __future__ import annotations
-
 import inspect
 import textwrap
 from pathlib import Path

@@ -11,8 +11,6 @@ ones that take different ways through the function.
 A mutant is caught if one of them fails, or if they compute many times as long as without it, as in an endless loop.
 """
 
-from __future__ import annotations
-
 import gc
 import importlib
 import multiprocessing

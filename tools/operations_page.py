@@ -3,8 +3,6 @@
 The operations and their examples come from the workloads themselves. One without an entry in `ANSWERS` is an error.
 """
 
-from __future__ import annotations
-
 import json
 from itertools import islice
 from pathlib import Path

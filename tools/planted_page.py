@@ -1,7 +1,5 @@
 """Write bench/planted/README.md from the recipes in bench/planted/."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Write docs/reference/rules.md from the table in nemesis/rules.py."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import get_args
 

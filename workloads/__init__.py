@@ -5,8 +5,6 @@ To write your own (docs/how-to/extend.md): `from capsize.workloads import Anomal
 `WORKLOADS` is imported on first use, because all workloads with their checkers take a while.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from capsize.errors import DefiniteError

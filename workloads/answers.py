@@ -1,7 +1,5 @@
 """Workloads for bugs of a single node: a wrong echo, or the same id for two clients."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from capsize.history.columns import History

@@ -4,8 +4,6 @@ Clients append unique items such as "17;". A read therefore shows every earlier 
 proves more than many reads of a register.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from capsize.checker.models import KeyValue

@@ -1,7 +1,5 @@
 """Transfers between the accounts of a bank: the quickest way to detect a transaction that was applied in part."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from capsize.checker.bank import balanced_books

@@ -3,8 +3,6 @@
 So every later answer shows an increment that was lost or applied twice.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from capsize.checker.models import Counter

@@ -1,7 +1,5 @@
 """etcd's users, roles and permissions, as its API reference describes them. Authentication is enabled."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from capsize.spec import Spec, command, query, unique

@@ -1,7 +1,5 @@
 """etcd's leases as they expire, and a watch of their keys, as its API reference and its guarantees describe them."""
 
-from __future__ import annotations
-
 from capsize.spec import Spec, command, query, seen, unique
 
 KEYS = ["a", "b", "c"]

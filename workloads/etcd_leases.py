@@ -1,7 +1,5 @@
 """etcd's leases and the keys that are attached to them, as its API reference describes them."""
 
-from __future__ import annotations
-
 from random import Random
 
 from capsize.spec import Spec, command, query, seen, unique

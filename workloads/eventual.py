@@ -4,8 +4,6 @@ Each workload uses a single object. Reads during the load may show anything. Som
 every node must show all writes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from capsize.checker.workloads.eventual import everything_arrives, everything_is_counted

@@ -3,8 +3,6 @@
 Where the system lacks one of the operations, the workload sends a `put` instead.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from capsize.checker.models import KeyValue

@@ -3,8 +3,6 @@
 The history has a number for each value. What the system stores is a long text made from that number.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from capsize.cluster.client import GuardedClient

@@ -5,8 +5,6 @@ answer. So a lease that expires too early gives this lock to two clients. All ot
 Clients may also find that they got a lock although their lease had ended while they waited (`meta["ended"]`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

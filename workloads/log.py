@@ -1,7 +1,5 @@
 """Logs like Kafka's: each message gets an offset, and a consumer continues where it, or another one, stopped."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from capsize.checker.workloads.log import nothing_is_skipped

@@ -6,8 +6,6 @@ JetStream may answer a pull with nothing at any time, for example from a replace
 message is not delivered again, and when a consumer is not deleted, but not when they are.
 """
 
-from __future__ import annotations
-
 from capsize.spec import Spec, command, query, seen, unique
 
 SUBJECTS = ["x", "y"]

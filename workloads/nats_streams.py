@@ -9,8 +9,6 @@ The streams have no limits, and clients delete only messages that they have seen
 releases let the replicas diverge, which would hide other bugs (docs/findings/jetstream.md).
 """
 
-from __future__ import annotations
-
 from capsize.spec import Spec, command, query, unique
 
 CONSUMERS = ["first", "second"]

@@ -4,8 +4,6 @@ Clients enqueue slightly more than they dequeue, because a queue can lose elemen
 is empty.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

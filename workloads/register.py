@@ -11,8 +11,6 @@ One key of four is hot (`Workload.hammers`). Another one is also deleted, if the
 never return to an earlier value, so that a lost write cannot pass for a deleted one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from capsize.checker.models import CasRegister

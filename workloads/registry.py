@@ -1,7 +1,5 @@
 """The built-in workloads, by their names."""
 
-from __future__ import annotations
-
 from capsize.workloads.answers import Echoes, UniqueIds
 from capsize.workloads.append import Texts
 from capsize.workloads.bank import Banks

@@ -1,7 +1,5 @@
 """Sets that only grow. Most requests are adds, because the test looks for acknowledged elements that disappear."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

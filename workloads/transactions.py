@@ -4,8 +4,6 @@ A read of a list shows all appends in order. A register is read before it is wri
 one before it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import Any, ClassVar
 

@@ -4,8 +4,6 @@ The last of several clients on a node only watches, and always continues. So eac
 the node is cut off, and while it installs a snapshot.
 """
 
-from __future__ import annotations
-
 import time
 from collections import deque
 from collections.abc import Iterable, Iterator

@@ -4,8 +4,6 @@ Both functions depend on files only, so `capsize check` can repeat them. `checke
 and `conclusion.py` turns their results into the final verdict.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from importlib import import_module

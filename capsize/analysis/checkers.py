@@ -5,8 +5,6 @@ lacks its kind of evidence. The algorithms are in `checker/`, which reads no fil
 their input.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -3,8 +3,6 @@
 Real runs, simulated runs and bare histories all take this path. No step here changes whether a verdict is valid.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """Choose the checkers for a history in a file: those that the user names, or those that fit its operations."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass

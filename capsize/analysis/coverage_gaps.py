@@ -4,8 +4,6 @@ At its start, a run lists in run.json what it could test (`run/plan/possible_fau
 did happen, and adds the states that the run did not reach (`run/plan/rare_states.py`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, NamedTuple

@@ -1,7 +1,5 @@
 """A situation that a run of a hunt was in. Hunts count these, and `capsize serve` shows them as a matrix."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import StrEnum

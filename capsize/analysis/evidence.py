@@ -1,7 +1,5 @@
 """Reads what a run left in its folder: the history, and the nodes' traces, logs, dumped Raft logs and disk logs."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field

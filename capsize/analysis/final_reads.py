@@ -1,7 +1,5 @@
 """Find the final reads in a history that does not mark them, as Jepsen's set tests do not."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from capsize.checker.workloads.eventual import NOT_MARKED

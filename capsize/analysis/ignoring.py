@@ -4,8 +4,6 @@ Hunts and simulations have many runs, so they pass over each run that shows an i
 a campaign, passes only if all its anomalies are ignored: it must still fail for a new bug beside the known one.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass

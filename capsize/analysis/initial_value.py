@@ -1,7 +1,5 @@
 """Guess the initial value of all keys in a history."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator
 from typing import Any

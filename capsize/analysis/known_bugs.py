@@ -4,8 +4,6 @@ A match rests on facts: the anomaly's name, operations and time, the release, th
 servers wrote. It is no proof, because another bug may have the same symptoms. So it never changes a verdict.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace

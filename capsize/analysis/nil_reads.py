@@ -1,7 +1,5 @@
 """Explain the difference to Jepsen for reads of nil."""
 
-from __future__ import annotations
-
 from capsize.checker.models import CasRegister, Model, Register
 from capsize.history.verdict import Verdict
 

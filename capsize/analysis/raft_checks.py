@@ -1,7 +1,5 @@
 """Checks Raft's invariants on what the nodes wrote: their traces, their logs of elections, or their dumped logs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import nullcontext
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Splits what the nodes wrote at the rollbacks: a new cluster uses terms and indexes again, so it is checked apart."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence

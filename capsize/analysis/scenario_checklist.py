@@ -1,7 +1,5 @@
 """Reads from a test's files which of its scenarios passed or were missed."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any

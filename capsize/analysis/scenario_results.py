@@ -1,7 +1,5 @@
 """The result of each scenario of a run, as the figure `scenarios` of its verdict has them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """The verdict on a run whose folder lacks the evidence to check it as a whole."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path

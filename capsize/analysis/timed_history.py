@@ -1,7 +1,5 @@
 """The verdict on a bare history of a class with timers or events. No run has made sure that it tests them fairly."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from capsize.checker.liveness import limits

@@ -1,7 +1,5 @@
 """The figures of a run with `--then`: what changed, and how far the upgrade came."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

@@ -3,8 +3,6 @@
 Each name is imported on first use, so that checking a small history does not wait for the code of clusters.
 """
 
-from __future__ import annotations
-
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 

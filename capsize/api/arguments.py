@@ -1,7 +1,5 @@
 """Converts the arguments of the API, which may be Python values or the text of a command line."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from os import PathLike
 from pathlib import Path

@@ -3,8 +3,6 @@
 If a file cannot be written, the listener gets a warning; the verdict and the exit code stay.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """How a function of the API reports to its caller, which is a program or capsize's own command line."""
 
-from __future__ import annotations
-
 from collections.abc import Generator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING

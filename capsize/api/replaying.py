@@ -1,7 +1,5 @@
 """Whether a bug is still there: what `capsize replay` does."""
 
-from __future__ import annotations
-
 import shlex
 import sys
 from collections.abc import Callable, Mapping, Sequence

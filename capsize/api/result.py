@@ -1,7 +1,5 @@
 """What all results of the API have in common."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 

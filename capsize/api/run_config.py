@@ -1,8 +1,7 @@
 """Builds the config of a run from the options that the user gave, in Python or on the command line."""
 
-from __future__ import annotations
-
 import os
+from annotationlib import type_repr
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import Field, fields, is_dataclass
 from pathlib import Path
@@ -67,11 +66,11 @@ def config_of_options(options: Mapping[str, object]) -> RunConfig:
     """Return the config for `RunOptions`; None stands for the default. Raises UsageError."""
     from capsize.config import RunConfig, flag_of
 
-    known = {
-        keyword_of(flag_of(item.name, item.metadata["option"])): (item.name, str(item.type))
+    known: dict[str, tuple[str, object]] = {
+        keyword_of(flag_of(item.name, item.metadata["option"])): (item.name, item.type)
         for item in option_fields(RunConfig)
     }
-    known["bin"] = ("program", "str")
+    known["bin"] = ("program", str)
     given: dict[str, object] = {}
     for keyword, value in options.items():
         if keyword not in known:
@@ -90,26 +89,27 @@ def _is_names(value: object) -> bool:
     return isinstance(value, Sequence) and all(isinstance(name, str) for name in value)
 
 
-def _convert(keyword: str, value: Any, annotation: str) -> object:
+def _convert(keyword: str, value: Any, annotation: Any) -> object:
     """Return `value` as the command line's parser would give it for a field with this annotation."""
     if keyword in ("system", "workload") and isinstance(value, type):
         return name_of(value, keyword=keyword)
     if keyword == "faults" and isinstance(value, list | tuple):
         value = [name_of(fault, keyword=keyword) if callable(fault) else fault for fault in value]
     is_number, is_names = _is_number(value), _is_names(value)
-    if annotation == "tuple[str, ...]" and is_names:
+    if annotation == tuple[str, ...] and is_names:
         return fault_list(value)
-    if annotation == "Mapping[str, str]" and (is_names or isinstance(value, Mapping)):
+    if annotation == Mapping[str, str] and (is_names or isinstance(value, Mapping)):
         return pair_list(value)
-    if annotation == "str" and is_names:
+    if annotation is str and is_names:
         return comma_separated(value)
-    if annotation == "str" and isinstance(value, os.PathLike):
+    if annotation is str and isinstance(value, os.PathLike):
         return os.fspath(value)
-    if annotation in ("str", "float") and is_number:
-        return str(value) if annotation == "str" else float(value)
-    if annotation == type(value).__name__:
+    if annotation in (str, float) and is_number:
+        return str(value) if annotation is str else float(value)
+    if annotation is type(value):
         return value
-    raise UsageError(f"{keyword}: {value!r} has the wrong type; expected {annotation}")
+    expected = type_repr(annotation).removeprefix("collections.abc.")
+    raise UsageError(f"{keyword}: {value!r} has the wrong type; expected {expected}")
 
 
 def option_fields(config: Any) -> Iterator[Field[Any]]:

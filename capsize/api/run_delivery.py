@@ -1,7 +1,5 @@
 """Passes what happens in runs to the caller's listener, and keeps the files for CI true at every moment."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """One run on real nodes: what `capsize run` does."""
 
-from __future__ import annotations
-
 import shlex
 import sys
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """A run in the store, as the API returns it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from pathlib import Path
 

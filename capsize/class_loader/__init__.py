@@ -1,7 +1,5 @@
 """Load the class that `module:Class` or `file.py:Class` names on the command line."""
 
-from __future__ import annotations
-
 import difflib
 import importlib
 import os

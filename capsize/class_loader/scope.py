@@ -4,8 +4,6 @@ The next call may be for another project with files of the same names, or the fi
 the program has imported itself stay as they are. Outside the API, the scope is the whole process.
 """
 
-from __future__ import annotations
-
 import hashlib
 import importlib
 import sys

@@ -6,8 +6,6 @@ valid, 1 invalid, 2 unknown, 254 usage, 255 could not run. Several runs exit wit
 This module imports almost nothing, so that Ctrl-C is handled properly even during the imports, which take a second.
 """
 
-from __future__ import annotations
-
 import contextlib
 import gc
 import os

@@ -1,7 +1,5 @@
 """The ending of `capsize campaign`: its verdict, its runs, its failures by kind, and what to do next."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from itertools import groupby

@@ -1,7 +1,5 @@
 """What `capsize check` prints. This module does not import click, which is slow to load."""
 
-from __future__ import annotations
-
 import json
 import shlex
 import sys

@@ -1,7 +1,5 @@
 """The help of a command: three examples first, then what it does, then its options in groups."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 import click

@@ -1,7 +1,5 @@
 """Run one command line and return its exit code. Only a verdict exits 1."""
 
-from __future__ import annotations
-
 import errno
 import os
 import sys

@@ -1,7 +1,5 @@
 """The options that several commands share. Those of a run are made from the fields of `RunConfig`."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import MISSING, Field
@@ -116,13 +114,13 @@ workers = click.option(
 )
 quiet = click.option("--quiet", "-q", is_flag=True, help="Print warnings only, no progress.")
 
-TYPES: Mapping[str, Mapping[str, Any]] = {
-    "int": {"type": Number(int)},
-    "float": {"type": Number(float)},
-    "bool": {"is_flag": True},
-    "str": {},
-    "tuple[str, ...]": {},
-    "Mapping[str, str]": {"multiple": True},
+TYPES: Mapping[object, Mapping[str, Any]] = {
+    int: {"type": Number(int)},
+    float: {"type": Number(float)},
+    bool: {"is_flag": True},
+    str: {},
+    tuple[str, ...]: {},
+    Mapping[str, str]: {"multiple": True},
 }
 """The type of a field as click needs it, by the field's annotation."""
 
@@ -165,7 +163,7 @@ def _option(item: Field[Any], default: Any, *, generated: bool = False) -> Decor
         metavar=about.metavar,
         show_default=shown,
         default=None if default is MISSING else default,
-        **TYPES[str(item.type)],
+        **TYPES[item.type],
     )
 
 

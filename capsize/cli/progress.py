@@ -4,8 +4,6 @@ Plain means one line for each stage of a run and one every few seconds. It is us
 terminal if `CI` is set or `TERM` is `dumb`.
 """
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import os

@@ -1,7 +1,5 @@
 """What `capsize run` prints: its progress, each new kind of failure as it comes, and its verdict."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from dataclasses import asdict, replace

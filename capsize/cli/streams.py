@@ -5,8 +5,6 @@ descriptor that was closed from the start is opened to /dev/null; otherwise the 
 processes would write their error messages into it.
 """
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import os

@@ -1,7 +1,5 @@
 """Finds the node whose state gave an answer. The node that a client asked may only have forwarded the request."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Collection
 

@@ -1,7 +1,5 @@
 """One row for each anomaly that a built-in checker can report: its meaning, severity, invariant and stage."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from enum import IntEnum

@@ -2,8 +2,6 @@
 and a stall may rest on an inference.
 """
 
-from __future__ import annotations
-
 import re
 
 from capsize.checker.explain.stalls import ASSUMPTIONS

@@ -4,8 +4,6 @@ A stack is named by its innermost line, anything else by what the library wrote 
 name: they change when the file is edited.
 """
 
-from __future__ import annotations
-
 import re
 import signal
 from contextlib import suppress

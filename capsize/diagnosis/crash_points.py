@@ -1,7 +1,5 @@
 """Names the crash point at which a failed node was crashed, and its last file operations."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@ The first lines say what would explain the wrong answers (`cause`). Then comes w
 the first anomaly.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -5,8 +5,6 @@ entries of its term and only appends, so it lacked that entry if it made another
 follower must have the entries of its leader before it applies them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple

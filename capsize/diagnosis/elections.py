@@ -3,8 +3,6 @@
 A candidate can only have the votes of nodes that it heard from. Other candidates and leaders vote for themselves.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from capsize.text.joining import joined

@@ -1,7 +1,5 @@
 """The time in which an object may have been damaged. A crash point or a skip outside it explains nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Which fault led to which election."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from capsize.history.cluster.active_faults import ActiveFault

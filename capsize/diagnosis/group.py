@@ -1,7 +1,5 @@
 """Name the Raft group of the first anomaly, in a run with several."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from capsize.diagnosis.kinds import line

@@ -1,7 +1,5 @@
 """The kinds of lines in a diagnosis, and their labels. A kind is stable in verdict.json; a label may change."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

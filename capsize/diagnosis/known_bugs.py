@@ -1,7 +1,5 @@
 """The sentences about anomalies that match a known bug, for the terminal, the page and the issue."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The lines that failing nodes logged and healthy nodes did not. That they concern the failure is not proved."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Says in which scenario an anomaly showed, and what had happened to the nodes since its key was last right."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 

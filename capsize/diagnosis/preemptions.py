@@ -1,7 +1,5 @@
 """Names the goroutines that the simulator preempted in a failed run: where each one stopped, and for how long."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from capsize.diagnosis.kinds import line

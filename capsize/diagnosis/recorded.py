@@ -1,7 +1,5 @@
 """Look up in a history the number by which a diagnosis names an operation."""
 
-from __future__ import annotations
-
 import numpy as np
 
 from capsize.history.columns import History

@@ -1,7 +1,5 @@
 """Say which restore or forced recovery came before an anomaly, and what it was allowed to lose."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import asdict
 

@@ -1,7 +1,5 @@
 """Where the nodes stood during a stall, and since when the stalled ones had not moved, according to the polls."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from typing import Any, NamedTuple
 

@@ -1,7 +1,5 @@
 """Finds the scenarios that may have caused an anomaly. This only decides what is shown, and what is tried first."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Explain a broken liveness axis: the last answer, the requests after it, the last fault, each node's last role."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """Check an adapter on a real cluster, and list what can be tested with it."""
 
-from __future__ import annotations
-
 from capsize.doctor.check_result import CheckResult
 from capsize.doctor.examination import CHECKS, Examination, examine
 

@@ -1,7 +1,5 @@
 """What can be tested on a system: the evidence that it gives, and which faults are possible."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 

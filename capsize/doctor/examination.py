@@ -1,7 +1,5 @@
 """Run all checks on a real cluster, in an order in which each finds the cluster healthy."""
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Callable, Collection, Generator, Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress

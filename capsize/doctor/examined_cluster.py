@@ -1,7 +1,5 @@
 """The cluster that is examined, with the operations that the checks share."""
 
-from __future__ import annotations
-
 import functools
 import itertools
 import signal

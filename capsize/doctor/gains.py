@@ -1,7 +1,5 @@
 """What an adapter could still tell capsize, and what that would gain: the last lines of `capsize doctor`."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 
 from capsize.cluster.loading.declarative import DescribedSystem

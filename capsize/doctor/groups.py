@@ -3,8 +3,6 @@
 A run demands service from those nodes alone, so a wrong description would give false stalls.
 """
 
-from __future__ import annotations
-
 import difflib
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress

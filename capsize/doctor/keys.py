@@ -3,8 +3,6 @@
 The client of each node is tried: only a follower's may follow a redirect, and lose the key on the way.
 """
 
-from __future__ import annotations
-
 import contextlib
 
 from capsize.cluster.agent.polling import wait_until

@@ -4,8 +4,6 @@ The check pauses one node after the other and measures how long writes stall. Wi
 write until a new leader is elected; without a follower, writes continue at once.
 """
 
-from __future__ import annotations
-
 import contextlib
 import math
 import signal

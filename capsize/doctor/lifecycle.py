@@ -1,7 +1,5 @@
 """Checks of processes and their data: kill, restart, wipe, logs, and that a new cluster is empty."""
 
-from __future__ import annotations
-
 import tempfile
 import time
 from collections.abc import Iterator

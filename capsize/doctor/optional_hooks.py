@@ -3,8 +3,6 @@
 Each hook that the adapter has is used on a healthy cluster, as the nemesis uses it, and its effect is checked.
 """
 
-from __future__ import annotations
-
 import contextlib
 import signal
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Checks of the client: it returns values unchanged, and reports the right outcome of every operation."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from functools import partial

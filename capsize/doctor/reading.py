@@ -3,8 +3,6 @@
 Checks of lost or left-over data compare such values. With a wrong client they would blame the server.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """Checks of the hooks for disaster recovery. The nemesis runs their faults, as it does in a run."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

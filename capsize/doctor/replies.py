@@ -3,8 +3,6 @@
 The same requests go to a node that serves, to the other nodes, and to the first node while all others are paused.
 """
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Collection, Iterable, Iterator, Sequence

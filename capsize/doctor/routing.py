@@ -1,7 +1,5 @@
 """Checks for a client that routes its requests itself. It would avoid a single broken node, so they break all nodes."""
 
-from __future__ import annotations
-
 import signal
 import time
 from collections.abc import Iterator

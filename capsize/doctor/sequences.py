@@ -1,7 +1,5 @@
 """Compare the workload's model with the server: one client, no faults. A difference is shrunk before it is shown."""
 
-from __future__ import annotations
-
 import bisect
 import itertools
 import time

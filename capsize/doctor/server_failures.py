@@ -1,7 +1,5 @@
 """The server's own failures during a check. They explain what the doctor would otherwise blame on the client."""
 
-from __future__ import annotations
-
 import signal
 from collections.abc import Collection
 from contextlib import suppress

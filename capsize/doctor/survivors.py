@@ -1,7 +1,5 @@
 """Find processes of a node that survive the kill of its server: a kill does not lose what they have in memory."""
 
-from __future__ import annotations
-
 import time
 
 from capsize.cluster.node import Node

@@ -1,7 +1,5 @@
 """What the doctor adds for a class with timers or events: it waits for the short timers, and says what it has seen."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator, Sequence
 

@@ -3,8 +3,6 @@
 A write is any command here. To see whether a node has one, the doctor notes how it changed the answers to the queries.
 """
 
-from __future__ import annotations
-
 import functools
 import itertools
 import time

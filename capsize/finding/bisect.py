@@ -5,8 +5,6 @@ another one forward to the version that fixed it. One run that shows the bug pro
 the bug prove nothing for certain, so a version gets as many as `capsize replay` needs to confirm a fix.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """Adapts a finding of another release, whose built-in scenarios may have had other faults and steps."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from capsize.cluster.backends.choose import backend_for_run

@@ -5,8 +5,6 @@ the bug that luck does not explain why they passed. A run counts only if its his
 which the finding's failure rate was measured.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, field, replace
 

@@ -1,7 +1,5 @@
 """A finding, and the file that users commit or send. `Finding.to_json` has its keys."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

@@ -1,7 +1,5 @@
 """Decides by the rules of `capsize replay` whether one of several bugs in a driver is fixed."""
 
-from __future__ import annotations
-
 import time
 from contextlib import closing
 from itertools import islice

@@ -5,8 +5,6 @@ miss a bug that is still there. Fresh seeds take the *unshrunk* trial, because s
 timing needs. They always come in the same order, so the same driver always gets the same verdict.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterator
 from dataclasses import replace
 from itertools import count, islice

@@ -1,7 +1,5 @@
 """The report and issue.md of a finding. They show its simplest failure, and add what only several runs can tell."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any

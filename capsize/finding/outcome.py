@@ -1,7 +1,5 @@
 """What one run shows about a finding: whether its anomaly reproduced, when, and after which faults."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace

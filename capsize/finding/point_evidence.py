@@ -8,8 +8,6 @@ bug may be now needs as many crashes as the old one would. A replay has up to th
     a sweep    after a point is gone: one crash at each other point of the program, as soon as a node reaches it
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections import Counter

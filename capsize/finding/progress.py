@@ -1,7 +1,5 @@
 """How far a run came in its scenarios, and whether that was far enough to give a bug its chance."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Mapping
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Enters the folder of a finding's system. Two such folders may have modules of the same name."""
 
-from __future__ import annotations
-
 import contextlib
 import sys
 from collections.abc import Generator

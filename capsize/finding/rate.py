@@ -1,7 +1,5 @@
 """How often an anomaly reproduces, and what clean runs prove about a fix."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """Rewrites a schedule with the times and targets that its faults had in a recorded run."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

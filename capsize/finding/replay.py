@@ -1,7 +1,5 @@
 """Runs a finding until `confirmation.py` has its answer, or the time is over."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import time

@@ -1,7 +1,5 @@
 """Lets the clean runs of one program add up over several replays. The store has one file for each program."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from pathlib import Path

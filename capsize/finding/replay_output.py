@@ -1,7 +1,5 @@
 """The answer of a replay, for the terminal and pytest, for JUnit, and for --json."""
 
-from __future__ import annotations
-
 import shlex
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """The way to cause a finding: a run on real nodes, or a simulated one."""
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

@@ -1,7 +1,5 @@
 """Makes a finding from what the user names: its file, a failed run, or a finding of a hunt."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 from collections.abc import Mapping

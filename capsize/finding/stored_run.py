@@ -1,7 +1,5 @@
 """Repeats a stored run as it was, whether or not it failed."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 A replay must not skip such a run. If the bug itself makes runs unknown, only the lucky runs would count.
 """
 
-from __future__ import annotations
-
 from capsize.checker.cluster import crashed, readmission
 from capsize.checker.liveness.service import MODE
 from capsize.checker.liveness.stall import STALLS

@@ -1,7 +1,5 @@
 """A finding in words: its rate, what it needs, and its cause. The terminal and issue.md share them."""
 
-from __future__ import annotations
-
 import math
 
 from capsize.diagnosis.cause.sentences import general_clause

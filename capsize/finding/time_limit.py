@@ -1,7 +1,5 @@
 """Ends the runs of a command when its time is over, as Ctrl-C would."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Generator
 from contextlib import contextmanager

@@ -8,8 +8,6 @@ store      the folder of a run           versions     which version a file state
 `History` and `load_history` are imported on first use, because they need numpy.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:

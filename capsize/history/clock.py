@@ -1,7 +1,5 @@
 """The clock of a run: the controller's monotonic clock, in nanoseconds since the run began."""
 
-from __future__ import annotations
-
 import time
 from typing import Protocol
 

@@ -4,8 +4,6 @@ A `History` is a sequence of `Operation`s, which are built on access. Fast check
 table instead.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
 from itertools import pairwise

@@ -3,8 +3,6 @@
 `chosen` is a mask or a list of indexes. Operations keep their `row`, so results point into the original history.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """What only some operations have: errors, meta data, and values that the table has in another form."""
 
-from __future__ import annotations
-
 import json
 from array import array
 from collections.abc import Mapping, Sequence

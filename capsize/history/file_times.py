@@ -1,7 +1,5 @@
 """How an imported file writes its times, so that a report can write them in the same way."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 

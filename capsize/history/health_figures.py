@@ -1,7 +1,5 @@
 """The figures `health` of a verdict, with types: how the load and the faults of a run went."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass

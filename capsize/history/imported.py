@@ -1,7 +1,5 @@
 """Whether a history was imported from a user's file, and in which form its times are best shown."""
 
-from __future__ import annotations
-
 from functools import lru_cache
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A JSON object from a file that may be old or damaged, whose values are read by type."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Mapping
 from functools import cache

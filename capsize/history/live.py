@@ -1,7 +1,5 @@
 """What a run has recorded so far. All parts of the run share this view, so each line is parsed once."""
 
-from __future__ import annotations
-
 import contextlib
 import threading
 from collections.abc import Generator, Mapping, Sequence

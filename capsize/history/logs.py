@@ -8,8 +8,6 @@ See docs/reference/log-format.md.
 7
 """
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 from capsize.history.formats.mapping.vocabulary import NO_ERROR, plain

@@ -1,7 +1,5 @@
 """Removes secrets from the files that came from a node: its logs, its traces and its data."""
 
-from __future__ import annotations
-
 import gzip
 import zlib
 from collections.abc import Iterator

@@ -4,8 +4,6 @@ Outcomes are Jepsen's: `ok` happened; `fail` certainly did not happen and never 
 concurrent with all later operations.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from operator import itemgetter

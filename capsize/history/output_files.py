@@ -1,7 +1,5 @@
 """Output files at paths that the user chooses. capsize replaces such a file only if it has written that file itself."""
 
-from __future__ import annotations
-
 import re
 from enum import Enum
 from pathlib import Path

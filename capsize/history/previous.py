@@ -4,8 +4,6 @@ Its result is `{"previous": value}`, with null for an absent key, or `{"found": 
 result only confirms the operation: clients answer with `true`, "OK" or a revision.
 """
 
-from __future__ import annotations
-
 from functools import cache
 from typing import Any, NamedTuple
 

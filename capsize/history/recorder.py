@@ -4,8 +4,6 @@ An invocation gets its time before the request is sent, a completion after the a
 be too wide, which never makes a correct history look wrong.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import threading

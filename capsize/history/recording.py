@@ -1,7 +1,5 @@
 """The data of a history: numpy columns, and what they point into. `assembly` builds it, `History` adds the queries."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Self

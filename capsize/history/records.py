@@ -3,8 +3,6 @@
 A value that does not fit is an error. What must open even if it is damaged is read with `JsonObject`.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import fields

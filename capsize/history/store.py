@@ -7,8 +7,6 @@ store/campaigns/20261123T101502Z-s7.json
 store/register/20261123T101502Z-s7/  run.json history.jsonl schedule.json verdict.json report.html capsize.log nodes/
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """The record of a run: `suites/<time>-s<seed>.json` in the store. The terminal, JUnit and the pages all show it."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import asdict, dataclass, field
 from enum import StrEnum

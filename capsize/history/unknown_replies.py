@@ -4,8 +4,6 @@ The program marks such an answer with `unlisted`. capsize keeps that mark at the
 every place that records or prints errors.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections import Counter, defaultdict

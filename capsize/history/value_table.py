@@ -5,8 +5,6 @@ Maps are kept as sorted pairs, so the order of their keys does not matter. An ob
 code, and so have `{}` and `[]`. Where that changes a value, its operation keeps the original: see `Extras.keep_exact`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from itertools import chain, compress, count, islice, repeat
 from operator import is_

@@ -9,8 +9,6 @@ A broken safety or liveness axis makes the verdict invalid. Otherwise all axes m
 A Verdict has no truth value, so that `if verdict:` cannot mistake unknown for valid.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import asdict, dataclass, field, replace
 from enum import StrEnum

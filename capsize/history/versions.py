@@ -1,7 +1,5 @@
 """The version that each kind of file states. A file of a newer version is refused."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The runs of a hunt that work through the crash points, beside the faults that lead to them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

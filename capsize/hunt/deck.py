@@ -1,7 +1,5 @@
 """Deals choices like cards: none comes again before all have come."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """What a hunt does when trials cannot run: it pauses, longer each time, and gives up in the end."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from capsize.errors import CapsizeError, UsageError

@@ -4,8 +4,6 @@ Ten minutes have room for only few trials, and independent samples would miss wh
 workloads and rhythms are dealt like cards: none comes again before all have come.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any

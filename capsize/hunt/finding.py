@@ -6,8 +6,6 @@ whatever else it shows, because one bug has many effects.
 findings/<name>/  finding.json  trial.json  schedule.json  shrink.json  issue.md
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, field
 from pathlib import Path

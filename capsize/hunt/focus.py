@@ -1,7 +1,5 @@
 """Decides what each trial of a hunt on real nodes plays: scenarios (`scenario_runs.py`) or faults (`fault_runs.py`)."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass, replace
 from enum import Enum, auto

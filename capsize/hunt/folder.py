@@ -7,8 +7,6 @@ store/<name>/hunt.json           options and progress (state.py)
              <time>-s<seed>/     its runs, like all others of the store
 """
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import json

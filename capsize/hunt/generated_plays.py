@@ -1,7 +1,5 @@
 """What a hunt knows about its generated scenarios: how each play ended, what is covered, and what deserves a repeat."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field

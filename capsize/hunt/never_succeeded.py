@@ -4,8 +4,6 @@ One such run only proves too little. Several, without any success, are a finding
 and so shows which faults and settings it takes.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from capsize.analysis.simulation.health import NEVER

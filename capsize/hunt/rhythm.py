@@ -1,7 +1,5 @@
 """Schedules the few kinds of faults of a hunt's trial (`fault_runs.py`) as often as its cluster can take them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 

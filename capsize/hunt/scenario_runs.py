@@ -1,7 +1,5 @@
 """The runs of a hunt that play scenarios: generated ones in the order of their coverage, and those with names."""
 
-from __future__ import annotations
-
 import itertools
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence

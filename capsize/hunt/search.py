@@ -7,8 +7,6 @@ chooses instead.
 The results of 32 positions make a generation. Once it is complete, the hunt keeps only its counts.
 """
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """A hunt and what it has learned. `Search` generates its trials, `Triage` has its findings, `HuntFolder` stores all."""
 
-from __future__ import annotations
-
 import contextlib
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """The content of hunt.json: a hunt's options and progress."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The status line of a hunt."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 

@@ -4,8 +4,6 @@ Simulated results are processed in the order of their trials, so the findings de
 runs are processed at once. An interrupted hunt runs only the trials that have no result yet.
 """
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import logging

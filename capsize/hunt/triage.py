@@ -1,7 +1,5 @@
 """Groups the invalid runs of a hunt into findings, and shrinks these between other trials, as `capsize shrink` does."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass, replace

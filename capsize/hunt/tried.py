@@ -1,7 +1,5 @@
 """What the runs of a hunt have tried, and which faults and workloads do not work with their system."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field

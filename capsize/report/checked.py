@@ -1,7 +1,5 @@
 """What a valid run has checked, in a few words. Each check is named only if its figures show that it had evidence."""
 
-from __future__ import annotations
-
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Verdict
 

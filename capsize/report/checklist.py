@@ -1,7 +1,5 @@
 """The checklist of one test: the result of each of its scenarios."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from capsize.analysis.scenario_results import FIGURE, Outcome, ScenarioResult, Unplayed, describe_lack, results_of

@@ -1,7 +1,5 @@
 """A run and its tests as cases for JUnit and CI summaries. Their names are unique, and the same from run to run."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The result of one run or one checked history, for JUnit files and CI summaries."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """What a verdict says about the user's client: the replies that it did not know, and whether it is a suspect."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Mapping
 from typing import Any

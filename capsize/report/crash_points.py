@@ -1,7 +1,5 @@
 """The table of crash points, for the pages of a run and of a hunt."""
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """A Markdown summary for GitHub's page of a job: a table of runs, and the reasons of each run that is not valid."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """`issue.md`: an invalid run as text that can be pasted into a project's tracker. It claims no more than was seen."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

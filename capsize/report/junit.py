@@ -5,8 +5,6 @@ A run that passes by `--ignore` is skipped. So is a test that was skipped, misse
 XML has no escape for control characters; they are written as in JSON.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from xml.etree.ElementTree import Element, SubElement, indent, tostring

@@ -1,7 +1,5 @@
 """Where and when an anomaly happened: the logs and the timeline of a page open there."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """An operation as a short phrase, for the page and the terminal."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

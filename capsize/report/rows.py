@@ -1,7 +1,5 @@
 """The rows of a failure: its proof, and the faults and changes of leader around it, in the order of time."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Container, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from enum import IntEnum, auto

@@ -1,7 +1,5 @@
 """A stored run: its `run.json` and `verdict.json`, read once for the page, the issue and the lists of runs."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass

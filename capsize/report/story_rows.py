@@ -1,7 +1,5 @@
 """The rows that a real run adds to a proof: its scenario's event, a stalled node's last progress, a repeated query."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 
 from capsize.diagnosis.answering_node import answered_ns, wrong_answer

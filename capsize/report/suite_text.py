@@ -1,7 +1,5 @@
 """The record of a run as text: its verdict, a line for each test, and the failures by kind."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 

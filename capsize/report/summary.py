@@ -5,8 +5,6 @@ what to do next. It is made from the stored files. Its texts may hold
 anything that a server wrote: escape them where they are written.
 """
 
-from __future__ import annotations
-
 import logging
 import shlex
 from collections.abc import Iterable, Sequence

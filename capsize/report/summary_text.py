@@ -1,7 +1,5 @@
 """The summary of a failure as lines of text, for the terminal, pytest and `issue.md`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

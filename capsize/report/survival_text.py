@@ -1,7 +1,5 @@
 """What a run that passed says about the state of its cluster: what it survived, and which fields were left out."""
 
-from __future__ import annotations
-
 from capsize.checker.survival.stages import STEP_NAMES, WITH_COMMANDS
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Verdict

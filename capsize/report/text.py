@@ -1,7 +1,5 @@
 """The verdict of a run as text, and the notes on how it went. `summary_text` writes the failure of an invalid run."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """What a run that passed says about the timers and events of its class."""
 
-from __future__ import annotations
-
 from capsize.checker.linearizability import NAME
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Verdict

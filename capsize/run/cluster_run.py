@@ -5,8 +5,6 @@
 warning; the verdict stays.
 """
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import math

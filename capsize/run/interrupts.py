@@ -1,7 +1,5 @@
 """Handle Ctrl-C, SIGTERM and SIGHUP: the run heals, checks what it recorded, and cleans up."""
 
-from __future__ import annotations
-
 import os
 import signal
 import threading

@@ -1,7 +1,5 @@
 """One test, from a config to a verdict: a new cluster, load and faults by a schedule, the checkers and the report."""
 
-from __future__ import annotations
-
 import gc
 import itertools
 from collections.abc import Mapping, Sequence

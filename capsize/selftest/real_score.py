@@ -7,8 +7,6 @@ mutant end when it is caught or its minutes are used up. Mutants take turns, so 
 attempt is one line of a record, from which an interrupted score continues.
 """
 
-from __future__ import annotations
-
 import itertools
 import json
 import shutil

@@ -3,8 +3,6 @@
 The checkers are those of any other run, and do not know the mutant.
 """
 
-from __future__ import annotations
-
 import time
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence

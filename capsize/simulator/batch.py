@@ -3,8 +3,6 @@
 If the core's process dies, each run that was under way is repeated alone, to find the one that killed it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 
 from capsize.simulator.drivers.core import MAX_NODES, Answer, Core, CoreDied, Driver, Event

@@ -4,8 +4,6 @@ What a client sends depends only on the seed, its number and the count of its re
 requests without changing the others (`Load.only`).
 """
 
-from __future__ import annotations
-
 import itertools
 import random
 import zlib

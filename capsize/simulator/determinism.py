@@ -4,8 +4,6 @@ Runs are executed side by side in one process, and then each alone in a new one.
 or generates its own random numbers, and also one whose nodes share something that they should not.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import closing, suppress
 from typing import Any

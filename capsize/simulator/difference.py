@@ -1,7 +1,5 @@
 """Describes the first difference between two answers of a core to the same event, in one short line."""
 
-from __future__ import annotations
-
 import base64
 import json
 from collections.abc import Callable, Sequence

@@ -4,8 +4,6 @@ What was synced is durable. The rest depends on how the node ends: a killed proc
 a loss of power any part of it. A core that keeps files writes them as in `files`.
 """
 
-from __future__ import annotations
-
 import random
 from array import array
 from bisect import bisect_left, bisect_right, insort

@@ -13,8 +13,6 @@ file without its name. A name is durable after its folder was synced, the conten
 interrupted write, and a core must notice it.
 """
 
-from __future__ import annotations
-
 import errno
 import random
 import re

@@ -4,8 +4,6 @@ Each run leaves some faults and kinds of messages out and weighs the others anew
 2012). The result is plain JSON and a schedule, so a trial of a hunt can keep and shrink it.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Mapping, Sequence
 from dataclasses import fields, replace

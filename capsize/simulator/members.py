@@ -1,7 +1,5 @@
 """A configuration of members, as a core reports it or the operator wants it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence, Set
 from dataclasses import dataclass
 from typing import Any

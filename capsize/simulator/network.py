@@ -7,8 +7,6 @@ What happens to a message depends on the seed, its link and its time, not on the
 some requests is otherwise the same run, and can be shrunk.
 """
 
-from __future__ import annotations
-
 import random
 import zlib
 from array import array

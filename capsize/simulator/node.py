@@ -1,7 +1,5 @@
 """The state of one simulated node: its disk, its clock, its failpoints, and the events that wait for it."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 Each part has a random stream of its own, so it changes nothing else in the run of a seed.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any

@@ -3,8 +3,6 @@
 The reference Raft writes a full trace itself. Other cores report only their role, term and applied entries.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right, insort
 from collections.abc import Iterable, Mapping, Sequence
 from operator import itemgetter

@@ -8,8 +8,6 @@
 The phases: load under faults, healing, recovery, final reads, the checks of `liveness`, and `drills`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import Any

@@ -1,7 +1,5 @@
 """The parameters of a simulated run. Stored trials hold them under the names of these fields."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any

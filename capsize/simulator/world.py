@@ -4,8 +4,6 @@ A core answers each event with a list of effects: write, sync, send, reply. The 
 node can crash between any two. The world knows neither clients nor the nemesis; it calls its `hooks`.
 """
 
-from __future__ import annotations
-
 import heapq
 import random
 from collections.abc import Callable, Generator, Mapping, Sequence

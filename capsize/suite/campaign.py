@@ -1,7 +1,5 @@
 """The runs of a campaign: every combination of systems, workloads and sets of faults, with several seeds each."""
 
-from __future__ import annotations
-
 import itertools
 import logging
 from collections.abc import Callable, Mapping, Sequence

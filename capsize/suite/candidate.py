@@ -1,7 +1,5 @@
 """A candidate of shrinking: one way to run the system that may show the anomaly."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import math

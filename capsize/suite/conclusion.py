@@ -1,7 +1,5 @@
 """From the results of a run's tests to its record and its verdict."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The table of a default campaign: how often each family of faults landed, and what the others would need."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass

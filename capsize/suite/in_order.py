@@ -1,7 +1,5 @@
 """Results in the order in which their jobs began. Otherwise short runs would be overcounted."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Generator, Iterable
 from concurrent.futures import Future

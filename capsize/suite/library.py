@@ -3,8 +3,6 @@
 Bugs in votes and log conflicts need rare moments on real nodes, and show within seconds on the simulator.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """The tests of a run. Each gets the options, the workload and the number of nodes that it needs."""
 
-from __future__ import annotations
-
 import itertools
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The one loop of `run`, `campaign`, `hunt`, `shrink` and `replay`. They differ only in their supply of jobs."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, wait
 from typing import Any, Protocol

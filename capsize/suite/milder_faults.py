@@ -1,7 +1,5 @@
 """Replaces faults by milder ones. If a bug shows after a plain restart, a power loss would only point at fsync."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 

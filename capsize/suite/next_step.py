@@ -1,7 +1,5 @@
 """The command to run after a run. Its record has it, so the terminal and the page show the same one."""
 
-from __future__ import annotations
-
 import shlex
 from dataclasses import fields, replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Warns that runs on one machine may have caused each other's failure. capsize cannot see all that they share."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from capsize.report.stored_run import StoredRun

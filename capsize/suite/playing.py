@@ -1,7 +1,5 @@
 """Plays one test in a worker, and turns its verdict into a result."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """What comes before the first test of a run: refusals, the choice of the backend, and the build."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from capsize.cluster.backends.backend import Backend

@@ -1,7 +1,5 @@
 """Decides whether a result is believed, or the test gets another try. A busy machine must cause no false alarm."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The supply of `run` and `campaign`: the tests of one run after those of the other, so that no worker waits."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import Future
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Which tests of a run the user wants: `-k`, `--last-failed` and `--shard`."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace

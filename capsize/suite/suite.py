@@ -1,7 +1,5 @@
 """The supply of one run: it hands out the tests of a list, and keeps their results and the run's record."""
 
-from __future__ import annotations
-
 import logging
 import shlex
 import time

@@ -1,7 +1,5 @@
 """One run of a hunt: what repeats it, and what it showed."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Iterable, Mapping

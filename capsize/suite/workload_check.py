@@ -3,8 +3,6 @@
 Adapters need not list what they lack. So one cluster without faults gets a few requests of each workload.
 """
 
-from __future__ import annotations
-
 import itertools
 import logging
 import os

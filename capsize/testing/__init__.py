@@ -3,12 +3,11 @@
 pytest loads `plugin` wherever capsize is installed, so everything else is imported on first use.
 """
 
-from __future__ import annotations
-
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
+    from capsize.run.scenarios.control import NoLeader
     from capsize.run.scenarios.manual_nemesis import InjectedFault, ManualNemesis, NotLanded
     from capsize.run.scenarios.objects import Objects
     from capsize.run.scenarios.recorded_client import Answer, NotDone, NotKnown, RecordedClient
@@ -23,6 +22,7 @@ __all__ = [
     "InjectedFault",
     "LiveHistory",
     "ManualNemesis",
+    "NoLeader",
     "NotDone",
     "NotKnown",
     "NotLanded",
@@ -34,6 +34,7 @@ __all__ = [
 _MODULES = (
     "testing.fixture",
     "run.scenarios.session",
+    "run.scenarios.control",
     "run.scenarios.manual_nemesis",
     "run.scenarios.recorded_client",
     "testing.findings",

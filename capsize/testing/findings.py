@@ -1,7 +1,5 @@
 """Runs a finding as a test: `test_stale_read = replay_test("stale-read.json")`."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Mapping
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The class behind the fixture `capsize`: a running cluster with clients, faults and a recorded history."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path

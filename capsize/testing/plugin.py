@@ -4,8 +4,6 @@ pytest loads this module wherever capsize is installed. So it imports nothing el
 fixture, and defines no other fixture. The manual is docs/how-to/pytest.md.
 """
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import os

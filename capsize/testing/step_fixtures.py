@@ -7,8 +7,6 @@ They are an extra plugin, because they would hide other fixtures of these common
 or `pytest -p capsize.testing.step_fixtures`.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

@@ -1,7 +1,5 @@
 """Turn the bytes of a file into text. A byte order mark names the encoding; without one, it is UTF-8."""
 
-from __future__ import annotations
-
 import codecs
 
 ENCODINGS = "UTF-8, or UTF-16 with a byte order mark"

@@ -4,8 +4,6 @@ The system under test writes values into the history: they may contain control c
 direction. This module makes such characters visible and limits the length; templates escape markup.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Join words for a sentence."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 

@@ -1,7 +1,5 @@
 """Foreign text in Markdown. It stands in code, because trackers find mentions and links even behind a backslash."""
 
-from __future__ import annotations
-
 import re
 
 from capsize.text.formatting import visible

@@ -1,7 +1,5 @@
 """Paths as the terminal shows them."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 

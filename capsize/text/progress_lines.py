@@ -1,7 +1,5 @@
 """Lines of progress with a level. They are strings, so a listener that only prints them need not know of levels."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 

@@ -1,7 +1,5 @@
 """Sentences as lines of a terminal."""
 
-from __future__ import annotations
-
 import textwrap
 
 from capsize.text.formatting import terminal_line

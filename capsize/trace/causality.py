@@ -4,8 +4,6 @@ The traces are read twice and never kept in memory, so a long run costs time onl
 finds out which messages were sent at all, and whether each node's lines are in order.
 """
 
-from __future__ import annotations
-
 import heapq
 from array import array
 from bisect import bisect_left

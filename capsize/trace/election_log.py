@@ -9,8 +9,6 @@ some lines if it writes very many. So nothing here depends on a line that is mis
   the voter gave its vote in the candidate's term later, or to another node.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field

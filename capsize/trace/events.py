@@ -6,8 +6,6 @@ boot, then by its counter `lc`), and a message is sent before it is received (bo
 Lamport, "Time, Clocks, and the Ordering of Events in a Distributed System" (1978).
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass

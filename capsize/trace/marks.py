@@ -1,7 +1,5 @@
 """The events of a trace as a sequence diagram names them."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from capsize.history.json_object import JsonObject

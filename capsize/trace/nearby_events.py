@@ -1,7 +1,5 @@
 """Find the events near another one in the nodes' traces."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from capsize.trace.events import TraceEvent

@@ -4,8 +4,6 @@ The source is the nodes' traces. Without traces, the timelines come from polled 
 faults that ended a process.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Sequence
 from dataclasses import dataclass, field

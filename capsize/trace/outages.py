@@ -4,8 +4,6 @@ The simulator records exactly this, in its lines `outages`. For real nodes it co
 outage lasts from the line `inject` to the line `heal`.
 """
 
-from __future__ import annotations
-
 import re
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Sequence

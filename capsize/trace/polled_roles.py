@@ -4,8 +4,6 @@ Between two equal answers a role is known. After the last of them it is only ass
 unconfirmed; if it is long, the role is unknown.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import pairwise
 from typing import NamedTuple

@@ -4,8 +4,6 @@ Over ssh, each host has its own clock. Messages between hosts give the shifts to
 (`capsize/trace/clocks/offsets.py`); a host without messages is placed by its own answers.
 """
 
-from __future__ import annotations
-
 import json
 import mmap
 import os

@@ -4,8 +4,6 @@ The trace is read once from its beginning, as far as it is asked for. What it do
 restart, for example, the entries of a log that does not end as it did before.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Mapping, Sequence
 from pathlib import Path

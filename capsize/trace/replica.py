@@ -5,8 +5,6 @@ states for diagrams. "Unknown" and "absent" are kept apart. These things are unk
 never records (`writes`), the log before the first event, and everything after a gap or after the end of the trace.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Sequence
 from dataclasses import dataclass, field

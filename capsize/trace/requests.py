@@ -1,7 +1,5 @@
 """The clients' operations in a diagram: which events of the traces belong to operation #N."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import NamedTuple

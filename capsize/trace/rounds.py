@@ -1,7 +1,5 @@
 """The rounds of one leadership: when each began, and which one a majority has answered. A lease starts there."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from capsize.trace.events import TraceEvent

@@ -1,7 +1,5 @@
 """What a run recorded about its nodes, on the clock of the run: the tolerant reader, which seeks by time."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Read one event of a trace by itself, without the events before it, and without failing on damaged fields."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

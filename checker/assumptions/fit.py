@@ -1,7 +1,5 @@
 """The result of checking a history again: the assumptions that make it linearizable, as data."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import asdict, dataclass
 from typing import Any, NamedTuple

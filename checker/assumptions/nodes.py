@@ -4,8 +4,6 @@ Two histories must then be linearizable. In the first, the group's answers since
 they count, and the other operations count only up to the moment at which both states parted.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace

@@ -3,8 +3,6 @@
 Some fault is active during most of a run, so a fault counts only with the right effect, node and time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 
 from capsize.checker.assumptions.fit import Fit

@@ -1,7 +1,5 @@
 """Assumptions about single operations: each names its candidates, and edits the history for the chosen ones."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection
 from contextlib import suppress

@@ -4,8 +4,6 @@ The *bend* of a fit is the number of separate mistakes that it needs. A mistake 
 that gives it an occasion, and more again if the assumption is *loose*: it would fit most wrong answers of this kind.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from statistics import fmean
 from typing import NamedTuple

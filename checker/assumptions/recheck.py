@@ -1,7 +1,5 @@
 """Check edited histories within a budget of steps, and find the smallest edit that helps."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Callable, Generator, Sequence
 from contextlib import contextmanager

@@ -4,8 +4,6 @@ Bisection finds the operations of each key whose effect is gone. That only propo
 of restores (`checker/rollbacks`), which gets them as if the nemesis had recorded them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

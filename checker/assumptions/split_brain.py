@@ -3,8 +3,6 @@
 A node that lags shows the others' writes late, and its own no sooner. This only proposes groups; `nodes` proves them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """All assumptions, in one table. To add one, write its search, add a row here, and a sentence to `diagnosis/cause`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Sequence
 from typing import Any, NamedTuple
 

@@ -1,7 +1,5 @@
 """A change that never took effect still gave its answer. What that answer says about the state must be true."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The assumption that values vanished, on some nodes or on all, although no client deleted them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from capsize.checker.assumptions.fit import Fit

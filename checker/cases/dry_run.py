@@ -1,7 +1,5 @@
 """Play actions on a class without a server. Ids are made up, and every answer arrives."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace

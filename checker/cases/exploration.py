@@ -1,7 +1,5 @@
 """The cases of a class, and the scripts with which each case meets each event."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Hashable
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """A script: a few requests that bring a new object to one case, so that the case can meet an event."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import StrEnum

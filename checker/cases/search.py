@@ -5,8 +5,6 @@ walks find what needs several things at once, and are then shortened. Each part 
 cases may be missed. The result is the same in every run.
 """
 
-from __future__ import annotations
-
 import heapq
 import itertools
 from collections import Counter

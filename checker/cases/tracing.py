@@ -1,7 +1,5 @@
 """Run the methods of a `Spec`, and see which case each call takes."""
 
-from __future__ import annotations
-
 import functools
 import inspect
 import sys

@@ -10,8 +10,6 @@ If only a fault with undeclared effects excuses it, the verdict is unknown. One 
 that a sound node never logs it, and a node that repairs itself logs it once.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace

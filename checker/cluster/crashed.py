@@ -13,8 +13,6 @@ crashed if it does so again, or if capsize `watched` its machine and saw no shor
 the node never came back.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any

@@ -9,8 +9,6 @@ The ends of logs may differ, because they need not be committed. Entries are com
 has it, the digest of their payload.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Mapping, Sequence
 from typing import Any

@@ -8,8 +8,6 @@ it covered was written. Anything that a node syncs after the call counts for the
 files and memory-mapped files cause no false alarm.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """When a removal, or a call that capsize's disk refused, no longer explains the end of a process."""
 
-from __future__ import annotations
-
 import re
 
 import numpy as np

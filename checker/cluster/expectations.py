@@ -1,7 +1,5 @@
 """The expectations that a user's scenario has stated with `session.expect`, and that did not hold."""
 
-from __future__ import annotations
-
 from capsize.checker.checker import safety_verdict
 from capsize.history.cluster.timeline import Line, Timeline
 from capsize.history.json_object import JsonObject

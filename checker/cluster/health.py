@@ -7,8 +7,6 @@
 docs/explanation/verdicts.md has each rule with the history that justifies it.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass

@@ -11,8 +11,6 @@ A system that declares `moves_votes` may end with other voters, but not with few
 that only moved makes the verdict unknown. So does whatever a fault with undeclared effects may explain.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Mapping
 from typing import Any, NamedTuple

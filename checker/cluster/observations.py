@@ -13,8 +13,6 @@ Observations of other kinds, or without these fields, are ignored: later release
 that are first seen during a restore or a forced recovery, which may take back leases and revisions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from capsize.checker.checker import safety_verdict

@@ -13,8 +13,6 @@ A line may be recorded long after its answer, so the time between two answers ru
 the return of the newer one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property

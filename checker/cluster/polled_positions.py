@@ -7,8 +7,6 @@ follower of hashicorp/raft may install a snapshot that is older than its own, an
 with the next commit. So each rule needs answers over some time, and what a sound server might still show is a note.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterator, Sequence
 from itertools import accumulate, groupby

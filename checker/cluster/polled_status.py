@@ -14,8 +14,6 @@ One answer is only a hint; `polled_hints.py` and `polled_positions.py` say what 
 makes the verdict unknown. One that a sound server might cause, too, is only listed in the figure `notes`.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Mapping
 from typing import Any

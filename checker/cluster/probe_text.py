@@ -1,7 +1,5 @@
 """What the probe of a fault saw, as a sentence for people."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

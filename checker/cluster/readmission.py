@@ -8,8 +8,6 @@ kept up for `MIN_REFUSED_S`. While a process is down, or the machine is in troub
 then the verdict is unknown.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -4,8 +4,6 @@ commands for an object that had taken some before.
 The node may be unable to read its own data. But its answer is unknown, so no anomaly is proved.
 """
 
-from __future__ import annotations
-
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Axis, Finding, Verdict

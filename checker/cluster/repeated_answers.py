@@ -6,8 +6,6 @@ A server may refuse a repeated command, or leave its outcome unknown. A second e
 the history has one operation for all sends.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from capsize.checker.checker import safety_verdict

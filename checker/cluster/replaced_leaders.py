@@ -3,8 +3,6 @@
 Only such reads show whether a leader answers from its own data although another one may have replaced it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 
 import numpy as np

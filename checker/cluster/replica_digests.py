@@ -8,8 +8,6 @@ names the nodes that could not be compared. A node counts as left behind only if
 not excuse the node, and the machine was not in trouble. What remains open makes the verdict unknown.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Hashable, Mapping, Sequence
 from typing import Any

@@ -14,8 +14,6 @@ instrumented code, and the anomaly says so. Reports from the same functions are 
 A fatal signal or a failed allocation is left to `crashed.py`, which knows the faults that may end a process.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Sequence
 

@@ -5,8 +5,6 @@ A stall or a crash at such a time proves nothing about the system, so each check
 `run/monitors/machine_watch.py` and the run's supervisor record the evidence.
 """
 
-from __future__ import annotations
-
 import statistics
 from collections.abc import Collection, Iterator
 from dataclasses import asdict, dataclass, replace

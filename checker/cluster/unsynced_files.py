@@ -6,8 +6,6 @@ This needs no power failure: capsize's own disk notes files that stay unsynced, 
 (`System.synced_files`). A change from shortly before a restart proves nothing: the old process could not sync it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from fnmatch import fnmatchcase

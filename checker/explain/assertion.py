@@ -4,8 +4,6 @@ The expected answer is the one after a legal order of all earlier operations. Of
 operations without which the model would expect something else, and those that share an id with the wrong answer.
 """
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict
 from collections.abc import Collection, Sequence

@@ -1,7 +1,5 @@
 """What surrounds an anomaly: the faults that were active, and what the nodes' traces say about a log entry."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import islice

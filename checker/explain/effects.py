@@ -1,7 +1,5 @@
 """The values that an operation on a register or a map wrote and found."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any

@@ -1,7 +1,5 @@
 """Finds for each anomaly the smallest proven witness, its name and its argument."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from itertools import chain

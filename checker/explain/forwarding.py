@@ -3,8 +3,6 @@
 Only the messages between the nodes show that. A program's own answer names the node that the client asked.
 """
 
-from __future__ import annotations
-
 import re
 from bisect import bisect_left
 from collections.abc import Sequence

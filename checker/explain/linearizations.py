@@ -6,8 +6,6 @@ first the longest one that agrees with the log indices of the answers, if they h
 that would be next, and why each is impossible: that is the contradiction. Porcupine draws the same.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from itertools import combinations

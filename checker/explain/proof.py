@@ -5,8 +5,6 @@ reduced: as registers if its model translates into them (`shrinking`), else by r
 (`narrowing`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial

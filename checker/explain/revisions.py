@@ -3,8 +3,6 @@
 This evidence names the anomaly `request-applied-twice`, and gives the assumption `applied-twice` its writes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

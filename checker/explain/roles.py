@@ -5,8 +5,6 @@ other role in between. For a node without a trace, equal reports before and afte
 twice. Otherwise the sentence names its last report and the age of that.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """Explain a stall: what worked, who led, which errors the clients got, and where each node stood."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any

@@ -6,8 +6,6 @@ rules (`shrinking`) reduces the histories of all these models. A transition neve
 history that is legal for the model is legal for its registers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial

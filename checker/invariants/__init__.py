@@ -7,8 +7,6 @@ often each invariant was checked (`judged`), what the others need (`not_judged`)
 only (`partly_judged`). If none could be checked, the verdict is `unknown`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any
 

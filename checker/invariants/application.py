@@ -1,7 +1,5 @@
 """I10, I11, I12, I17, I20: all nodes apply the same entries in order, once each, and reach the same states."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from itertools import pairwise
 from typing import NamedTuple

@@ -4,8 +4,6 @@ The rule (I7) is checked as well as its consequence (I6): a leader that commits 
 breaks the rule in most runs, but rarely loses an entry.
 """
 
-from __future__ import annotations
-
 from capsize.checker.invariants.invariant import Invariant, by_node
 from capsize.checker.invariants.reason import conflict
 from capsize.trace.events import TraceEvent

@@ -1,7 +1,5 @@
 """I18: membership changes one server at a time, one after the other, by a leader that has committed in its term."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from capsize.checker.invariants.invariant import Invariant, by_node, fresh

@@ -1,7 +1,5 @@
 """I9, I13, I14: terms, votes and commits never go back; promises are durable when sent, and survive restarts."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from capsize.checker.invariants.invariant import Invariant, by_node

@@ -3,8 +3,6 @@
 I21 to I23 are not in the catalogues' twenty invariants. They check the causes of I1 and of lost liveness directly.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from capsize.checker.invariants.invariant import Invariant, by_node, fresh

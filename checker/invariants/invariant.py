@@ -5,8 +5,6 @@ The method `on_append` is called for every `append` event, `on_state` whenever a
 none, it counts as not checked.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, ClassVar, NamedTuple
 

@@ -1,7 +1,5 @@
 """I25: followers respect a leader's lease, and the leader uses it no longer than it lasts."""
 
-from __future__ import annotations
-
 from capsize.checker.invariants.invariant import Invariant, by_node
 from capsize.trace.events import TraceEvent
 from capsize.trace.replica import Replica

@@ -1,7 +1,5 @@
 """I3, I4, I15, I24: leaders only append, (index, term) identifies one entry, and only a conflict truncates a log."""
 
-from __future__ import annotations
-
 from capsize.checker.invariants.invariant import Invariant, by_node, fresh
 from capsize.checker.invariants.reason import Hash
 from capsize.trace.events import Entry, TraceEvent

@@ -1,7 +1,5 @@
 """I19: a read is answered from a state that includes everything committed when the read arrived."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """The reason for a violation, as text and values. It is written twice: in full, and as a summary for headlines."""
 
-from __future__ import annotations
-
 from string import ascii_uppercase
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """I26: a request that was refused has no effect, ever."""
 
-from __future__ import annotations
-
 from capsize.checker.invariants.invariant import Invariant, by_node, fresh
 from capsize.trace.events import Entry, TraceEvent
 from capsize.trace.replica import Replica

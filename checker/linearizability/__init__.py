@@ -10,8 +10,6 @@
 Keys are checked independently (locality: Herlihy & Wing 1990, theorem 1).
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Callable

@@ -4,8 +4,6 @@ Each observed value of a register is a state; all other values share one state. 
 an observed string that the written items can produce is a state; all other strings share one state.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 

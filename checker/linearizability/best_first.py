@@ -14,8 +14,6 @@ configurations, and none of them loses an order:
 - a configuration is dropped if an otherwise equal one has used only some of its unknown operations.
 """
 
-from __future__ import annotations
-
 import heapq
 from bisect import bisect_left
 from collections.abc import Sequence

@@ -5,8 +5,6 @@ was read therefore has one known predecessor, like a compare-and-set, and the la
 whose item was never read affects no answer: it becomes a write of a unique value.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from itertools import pairwise
 from typing import Any

@@ -8,8 +8,6 @@ If the two disagree, the search is repeated without shortcuts, and then without 
 instance accepts proves the history legal. Anything else is an error that names the class.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from functools import partial

@@ -1,7 +1,5 @@
 """The first try at keys with repeated values: search all keys depth first for a legal order (`kernels.depth_first`)."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 import numpy as np

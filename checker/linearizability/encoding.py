@@ -1,7 +1,5 @@
 """Convert a history of registers or maps to `KeyColumns` for the fast engines."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Choose an engine for each key: each of the fast engines gets the keys that the ones before it left undecided."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from typing import Any

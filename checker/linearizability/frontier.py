@@ -1,7 +1,5 @@
 """Check one key with repeated values by a frontier of configurations (see `kernels.frontier`)."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from typing import Any
 

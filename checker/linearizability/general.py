@@ -19,8 +19,6 @@ The engine first searches with a beam, which keeps a few configurations and drop
 is valid, but only a search that dropped nothing can prove that no order exists.
 """
 
-from __future__ import annotations
-
 import itertools
 import sys
 from collections.abc import Hashable, Mapping, Sequence

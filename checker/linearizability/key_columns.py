@@ -4,8 +4,6 @@ Every (key, value) that occurs is one *slot*, a small integer; so is the initial
 Operations that constrain nothing are left out: those that failed, and reads that never returned.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Choose and run the best-first search for one object, and start it again if its class needs another one."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Any
 

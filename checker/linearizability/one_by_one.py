@@ -1,7 +1,5 @@
 """Check keys one by one in plain Python: objects other than registers."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any

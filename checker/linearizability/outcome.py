@@ -11,8 +11,6 @@ Outcomes identify operations by `History.columns.row`, their number in the whole
 the history still points to the right operation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple

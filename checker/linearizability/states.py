@@ -1,7 +1,5 @@
 """The numbered states of a key, and what an update does to them, for the kernels of both searches."""
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 from capsize.checker.linearizability.key_columns import CAS, REPLACE, WRITE

@@ -1,7 +1,5 @@
 """Store strings of the value table as bytes in one buffer, for the compiled loops."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from operator import itemgetter

@@ -1,7 +1,5 @@
 """A model as the best-first search sees it: numbered states, and the states that may follow an operation."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Collection, Hashable, Iterable, Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """Check keys whose values each have one writer, in linear time (see `kernels.unique`)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any

@@ -8,8 +8,6 @@ Among pending operations that are equal for the model, the one called first take
 later one without it, the two can be swapped.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from capsize.checker.budget import Budget

@@ -3,8 +3,6 @@
 Only what a run has tried counts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 

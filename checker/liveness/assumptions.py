@@ -1,7 +1,5 @@
 """What capsize has inferred or assumed for a stall. The anomaly says so, with the way to override it."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 

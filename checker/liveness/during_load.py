@@ -1,7 +1,5 @@
 """Find the stalls during the load: the gaps in the service of a working majority."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from itertools import pairwise

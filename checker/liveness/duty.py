@@ -1,7 +1,5 @@
 """A duty: something that the cluster has served, and must therefore serve again after the last heal."""
 
-from __future__ import annotations
-
 from dataclasses import asdict, dataclass
 from typing import Any
 

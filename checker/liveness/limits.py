@@ -1,7 +1,5 @@
 """How long a working majority may take to serve. The limits are fixed before the load, in the `liveness` line."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any

@@ -4,8 +4,6 @@ Only faults with one steady effect are understood: nodes are down or paused, lin
 other fault is active, and while a fault begins or ends, nothing is known, so there is no period.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import combinations, pairwise

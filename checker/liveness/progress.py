@@ -15,8 +15,6 @@ show that the machine was not the cause. A long gap without such a proof makes t
 All this holds for the whole cluster while every Raft group has a quorum, and for each group on the keys that it holds.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from operator import attrgetter

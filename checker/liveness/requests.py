@@ -1,7 +1,5 @@
 """The requests of a run as evidence of service: the workload's operations, and capsize's own probes."""
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The record of one run's service, and the one rule that decides whether a stall in it is proved."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from typing import Literal

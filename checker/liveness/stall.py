@@ -1,7 +1,5 @@
 """The facts of a stall: a time in which nodes that worked did not serve."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import asdict, dataclass, field

@@ -1,7 +1,5 @@
 """What each node has done with one kind of request so far: with writes, or with reads. No error text is read."""
 
-from __future__ import annotations
-
 import threading
 from collections import Counter
 from collections.abc import Collection

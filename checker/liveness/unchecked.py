@@ -1,7 +1,5 @@
 """The service that a run could not demand. Each gap becomes a note under the verdict."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from capsize.checker.liveness.after_heal import LastChecks

@@ -1,7 +1,5 @@
 """What capsize measured during a stall, in `vitals` lines: the nodes' statuses, and the load of their machines."""
 
-from __future__ import annotations
-
 import statistics
 from collections.abc import Collection, Mapping
 from typing import Any

@@ -1,7 +1,5 @@
 """The built-in models, by name in `MODELS`: what a linearizable object of each kind may answer."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

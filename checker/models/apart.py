@@ -4,8 +4,6 @@ Engines store states in sets. If a history holds both a boolean and the number t
 model: the original one with its states boxed.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Hashable
 from typing import Any

@@ -1,7 +1,5 @@
 """Objects that hold many values: set, counter, queues, append-only list."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable
 from typing import Any
 

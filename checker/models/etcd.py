@@ -13,8 +13,6 @@ steps in `then` and `else` are ("put", key, value, lease), ("delete", key) or ("
 lists those that an operation without an answer can have created, because no other operation claims them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any

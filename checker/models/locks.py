@@ -1,7 +1,5 @@
 """Locks: a plain mutex, and a lock that answers every `acquire` with a larger fencing token."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The key-value map, checked key by key: the state is the value of one key, or None if the key is absent."""
 
-from __future__ import annotations
-
 from capsize.checker.models.model import Inconsistent, answered, plain, same
 from capsize.checker.models.registers import Register, cas_observes, cas_step, read_step, wrong_previous
 from capsize.errors import UsageError

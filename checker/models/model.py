@@ -5,8 +5,6 @@ one. The method names are Porcupine's (init, step, partition, describe), the out
 lead to several states, use `NondeterministicModel`.
 """
 
-from __future__ import annotations
-
 import json
 from abc import ABC, abstractmethod
 from collections.abc import Hashable, Iterable, Sequence

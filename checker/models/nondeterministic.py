@@ -1,7 +1,5 @@
 """Models with several possible next states, checked by tracking all of them at once (the power set)."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Iterable
 

@@ -1,7 +1,5 @@
 """Registers: a single value with read, write and compare-and-set, and several registers in one transaction."""
 
-from __future__ import annotations
-
 from typing import TypeGuard
 
 from capsize.checker.models.model import Inconsistent, Model, Whole, answered, plain, same, typed

@@ -1,7 +1,5 @@
 """The semaphore: a lock with several permits."""
 
-from __future__ import annotations
-
 from capsize.checker.models.model import Inconsistent, Model, plain
 from capsize.history.operation import Operation
 

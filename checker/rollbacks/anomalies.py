@@ -1,7 +1,5 @@
 """The anomalies of a rollback, and the sentences about their witnesses."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import asdict
 

@@ -7,8 +7,6 @@ A forced recovery may commit the survivor's whole log. Beyond one moment of the 
 the others discarded, so that they failed, and writes that were open at that moment, which the others committed later.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 

@@ -7,8 +7,6 @@ time: that is an `ATTEMPT`.
 `WithLogs` adds what a forced recovery may commit from the survivor's log: the changes that were open at the backup.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

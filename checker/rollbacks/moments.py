@@ -7,8 +7,6 @@ anywhere in a window. The search halves the windows for as long as all keys agre
 Times are in ticks, four to a nanosecond: calls and returns are odd, and moments are even, so they never tie.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Hashable, Sequence
 from dataclasses import dataclass, replace

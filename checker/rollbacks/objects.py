@@ -4,8 +4,6 @@ Most keys are easy: a rollback loses nothing of them, or all. The fast engines c
 before and after a backup goes to the general engine, with the backup and the restore as operations (`moments`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from itertools import permutations

@@ -11,8 +11,6 @@ A few things can be open: which cluster answered a transaction that spans a roll
 an answer, and which ones a forced recovery took from the survivor's log. Each possibility is tried.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from itertools import chain, combinations, islice, product

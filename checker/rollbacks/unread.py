@@ -3,8 +3,6 @@
 Without this, a few requests with an unknown outcome multiply the states, and each backup multiplies them again.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Collection, Hashable, Iterable, Sequence

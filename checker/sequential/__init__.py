@@ -9,8 +9,6 @@ contradict each other together. Deciding it is NP-complete even with unique valu
 4. `search` with these orders: the same again, then any order, until the budget ends.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """The operations of registers as the checker of sequential consistency sees them, and its budget."""
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterable
 from contextlib import contextmanager
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Explain why no order of the operations exists: a few of them that are impossible together, and sentences."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 

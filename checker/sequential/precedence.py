@@ -5,8 +5,6 @@ one that precedes r precedes w, and one that follows w follows r. Vector clocks 
 applied until they add nothing.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import deque
 from collections.abc import Iterator

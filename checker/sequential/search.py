@@ -4,8 +4,6 @@ A state is how far each process has come, and the value of each key. Two rules k
 an operation that writes nothing runs as soon as it can, and no write may destroy a value that an answer still needs.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping, Sequence
 

@@ -1,7 +1,5 @@
 """The answers that a `Spec` expects: JSON values, with ids and with parts that do not matter."""
 
-from __future__ import annotations
-
 import json
 from collections import deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence, Set, ValuesView

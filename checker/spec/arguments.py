@@ -1,7 +1,5 @@
 """Generators for the arguments of a `Spec`'s operations."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress

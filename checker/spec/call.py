@@ -1,7 +1,5 @@
 """One call of a method, and the decisions that the class leaves to the server meanwhile."""
 
-from __future__ import annotations
-
 import itertools
 import math
 import re

@@ -1,7 +1,5 @@
 """The base class `Spec`, its decorators, and what they declare."""
 
-from __future__ import annotations
-
 import decimal
 import inspect
 from collections.abc import Callable, Iterable, Mapping

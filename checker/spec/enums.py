@@ -1,7 +1,5 @@
 """Enums in arguments. A client gets a member's value, and the class gets the member again."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
 from enum import Enum

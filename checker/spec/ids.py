@@ -4,8 +4,6 @@ The class gets the server's own number or text as soon as an answer or an argume
 stand-in: a number or a text with digits that no server uses. So a stand-in is also recognised inside a longer text.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Hashable, Mapping

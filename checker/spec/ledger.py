@@ -1,7 +1,5 @@
 """What one state knows about the ids of its object: which values are taken, and which an unknown id may still have."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field, replace

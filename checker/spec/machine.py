@@ -4,8 +4,6 @@
 later if the first answer was lost. Then the state gets the server's value in place of the stand-in.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Compare an expected answer with the actual one, and learn the values of unknown ids from it."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A `Spec` as a model of the checkers."""
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Generator, Iterable
 from contextlib import contextmanager

@@ -4,8 +4,6 @@ This is slow, because going back to a state means repeating every call since `__
 the class, so it confirms what the search has found on copies.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Paths into answers: where a `seen` argument finds its values."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Any
 

@@ -4,8 +4,6 @@ This finds most errors of the class in a moment. It also shows what the load nee
 its answers have ids, and which commands make its state grow. It may miss some of that, so no verdict rests on it.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections import defaultdict
 from collections.abc import Collection, Iterator

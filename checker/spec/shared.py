@@ -3,8 +3,6 @@
 capsize makes many instances, and calls their methods in many orders. So a class must not change what they share.
 """
 
-from __future__ import annotations
-
 import inspect
 import sys
 from collections import deque

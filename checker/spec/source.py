@@ -1,7 +1,5 @@
 """What only the source of a method shows: whether it has a body, and its constants."""
 
-from __future__ import annotations
-
 import ast
 import dis
 import inspect

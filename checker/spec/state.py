@@ -8,8 +8,6 @@ A dict remembers the order of its keys, so two insertions that commute still giv
 order out of its comparisons for as long as the class never looks at it: see `Watched`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Container, Iterable
 from contextvars import ContextVar
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Requests and answers of a `Spec` as text."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

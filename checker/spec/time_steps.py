@@ -1,7 +1,5 @@
 """The steps of a `Spec` that no client requests, as methods: running a timer, and handing events to the watchers."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from typing import Any

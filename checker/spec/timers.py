@@ -3,8 +3,6 @@
 The class never sees a clock. `checker/timers` decides when a timer may run, and what watchers must receive.
 """
 
-from __future__ import annotations
-
 import gc
 import math
 from collections.abc import Hashable, Sequence

@@ -1,7 +1,5 @@
 """Look through a user's own decorators, which may hide a method's declaration and its parameters."""
 
-from __future__ import annotations
-
 import functools
 import inspect
 from collections.abc import Callable, Iterable

@@ -4,8 +4,6 @@ Most servers answer from the leader's state, whichever node is asked. So an answ
 query is local, or the node led when it answered.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from itertools import takewhile
 

@@ -1,7 +1,5 @@
 """The anomaly of a stage: the field that differs, its two values, and the step that changed it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Any
 

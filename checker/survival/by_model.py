@@ -1,7 +1,5 @@
 """What the model says about the answers of an idle cluster, and which parts of them it leaves open."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from enum import Enum, auto

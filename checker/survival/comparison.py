@@ -4,8 +4,6 @@ The model judges what the class describes. The rest is compared: between the nod
 step. Either way an answer counts only if it lasts, because a node may be catching up.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto

@@ -8,8 +8,6 @@ prove the change.
 A server with one state has no clones: it gets the commands again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import Enum, auto

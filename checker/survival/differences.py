@@ -1,7 +1,5 @@
 """The places in which two JSON answers differ. No name or value has a meaning here."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence

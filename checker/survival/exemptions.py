@@ -4,8 +4,6 @@ Each exemption is an experiment on the field itself: capsize varied the time, th
 and the field changed. `control.py` has the experiments that need further commands.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import cached_property
 from itertools import combinations, pairwise

@@ -1,7 +1,5 @@
 """The stages of a run as the comparison sees them: without the ignored fields, and with each difference found once."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import cache

@@ -1,7 +1,5 @@
 """What a class declares about the answers to one of its queries, and why else a field may be left out."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import StrEnum

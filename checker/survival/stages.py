@@ -3,8 +3,6 @@
 After each step, capsize asks every node all queries, in several rounds. A step with its rounds is a stage.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import StrEnum

@@ -4,8 +4,6 @@ state-diverged   idle nodes keep giving different answers to the same query
 state-changed    a change of leader, a restart, a snapshot or an upgrade changed the answer of an idle cluster
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any

@@ -4,8 +4,6 @@ A timer is never early: its earliest moment counts from the call of the command 
 from the answer, and only over an undisturbed stretch, because a new leader may start every timer again.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Collection, Iterator, Sequence
 from functools import cache

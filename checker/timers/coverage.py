@@ -1,7 +1,5 @@
 """Which promises about time a history has tested, and when that is too little for a verdict."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 

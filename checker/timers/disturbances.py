@@ -1,7 +1,5 @@
 """The spans in which a cluster may have had no working leader. A new leader may start every timer again."""
 
-from __future__ import annotations
-
 import statistics
 from bisect import bisect_left
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """The events of one object as its watchers received them. They are known before the search, which only counts them."""
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator
 from itertools import groupby

@@ -1,7 +1,5 @@
 """What a legal order shows of one object's timers and events."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from capsize.checker.linearizability.outcome import TimeFigures, TimerFigures

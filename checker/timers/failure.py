@@ -4,8 +4,6 @@ The search is repeated with one promise waived. If it then gets well past the an
 shows the timer or the event. Otherwise the answer is simply wrong, whatever the timers did.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress

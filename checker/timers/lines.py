@@ -1,7 +1,5 @@
 """What a run records for the check of its timers."""
 
-from __future__ import annotations
-
 from capsize.history.cluster.timeline import Timeline
 
 LINE = "time-check"

@@ -1,7 +1,5 @@
 """Follow each timer through the order that a search has found."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """Where the timers and events of some objects stand in a history so far. A run asks this to know how long to wait."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 

@@ -7,8 +7,6 @@ must wait, and a timer may run if its earliest moment is not after the horizon.
 The windows are wider than those of any one schedule, so the search never refuses a history that a clock allows.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from enum import Enum, auto
 from itertools import accumulate

@@ -1,7 +1,5 @@
 """The transitions of a `Spec` with timers and events. They know no clock: the search decides what may happen when."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 

@@ -6,8 +6,6 @@ cycle. That is linear in the length of the history as long as reads show the ord
 transactional workloads ensure that. docs/reference/transactions.md has the levels and what refutes them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from typing import Any

@@ -1,7 +1,5 @@
 """Anomalies of transactions: their established names, and the sentences that prove them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 

@@ -8,8 +8,6 @@ committed earlier than assumed; then the transactions are ordered again. In the 
 the demands contradict each other.
 """
 
-from __future__ import annotations
-
 from functools import cached_property
 
 import numpy as np

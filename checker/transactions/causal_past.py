@@ -5,8 +5,6 @@ how few comparisons suffice: of two lists the shorter one is looked up in the ot
 once for each client that gets to know of it.
 """
 
-from __future__ import annotations
-
 import numpy as np
 
 from capsize.checker.linearizability.jit.compiled import worth_compiling

@@ -9,8 +9,6 @@
 Real time needs no edges of its own: see `forbidden_cycles`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from functools import cached_property

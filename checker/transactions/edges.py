@@ -5,8 +5,6 @@ client called b after a · `TIME` a was acknowledged before b was called · `KNO
 write of b.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import cached_property

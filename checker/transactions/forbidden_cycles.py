@@ -5,8 +5,6 @@ called or c before b. So a cycle with several edges of real time can be shortene
 transaction comes after another one that was called after its own return.
 """
 
-from __future__ import annotations
-
 from functools import cached_property, partial
 from operator import eq
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """A directed graph in flat arrays: its topological order, the nodes on its cycles, and shortest paths."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterable
 from functools import cached_property

@@ -1,7 +1,5 @@
 """Linear loops over all micro-operations, transactions and edges; compiled if the history is long enough."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from capsize.checker.linearizability.jit.compiled import Kernel

@@ -9,8 +9,6 @@ Read atomicity and causal consistency include the order of sessions, as in the l
 their own, because plain snapshot isolation, prefix and consistent view imply no more than that.
 """
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Iterator, Mapping
 from typing import Literal, NamedTuple

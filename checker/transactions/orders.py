@@ -5,8 +5,6 @@ before w; one that came after w also came after the reader. Each such edge may i
 or fewer versions are unordered.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 

@@ -4,8 +4,6 @@
 sources[heads[v + 1]]; reads and writes are sorted by node in the same way.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from capsize.checker.linearizability.jit.compiled import Kernel

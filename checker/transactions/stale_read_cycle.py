@@ -1,7 +1,5 @@
 """Build the cycle of a stale read: the reader had observed a write, but read the version that it replaced."""
 
-from __future__ import annotations
-
 import numpy as np
 
 from capsize.checker.transactions.causal_levels import Commits

@@ -5,8 +5,6 @@ A transaction is an operation `txn` whose value is a list of micro-operations: `
 An element is appended, or a value written, only once to a key, so the answer of a read identifies the write.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from itertools import chain, compress

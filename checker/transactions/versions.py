@@ -5,8 +5,6 @@ of a list shows the order of its blocks. A register's block comes after the one 
 update may be lost, right after it. Blocks that no read showed come last, in an unknown order.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Edges for isolation levels that allow lost updates, or rollbacks of transactions that were not acknowledged."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 import numpy as np

@@ -4,8 +4,6 @@ A watch answers `[revision, event]` pairs. It claims to have shown every revisio
 to `meta.next`.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from bisect import bisect_left
 from collections import Counter

@@ -3,8 +3,6 @@
 "In the end" means the last final read of each node, after all faults were healed and changes had time to spread.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Hashable, Iterator
 

@@ -5,8 +5,6 @@ answered `[:poll {key [[offset message] …]}]`; `f` is `send`, `poll`, or `txn`
 its logs, with `subscribe` the system does; `crash` ends a client.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from dataclasses import replace

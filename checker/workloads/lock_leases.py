@@ -1,7 +1,5 @@
 """Checks locks in a run with skips of time, which end a lease although its client believes that it holds the lock."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 import numpy as np

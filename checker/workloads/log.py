@@ -1,7 +1,5 @@
 """Logs with offsets: a client that continues where it stopped must get every message once, at its own offset."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Any
 

@@ -7,8 +7,6 @@ their values are possible, but the answers tell which one the system had chosen.
 forced recovery revisions go back, so each era is checked apart.
 """
 
-from __future__ import annotations
-
 from capsize.checker.checker import rollbacks_in, safety_verdict
 from capsize.checker.explain.anomalies.phrases import client
 from capsize.history.cluster.rollbacks import era_at

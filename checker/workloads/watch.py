@@ -5,8 +5,6 @@ to have shown every revision between the two. Acknowledged writes and all watche
 Reads of a key at an old revision (`meta.at`) are compared with them, too.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence

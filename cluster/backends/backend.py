@@ -1,7 +1,5 @@
 """The base class of backends: docker, ssh and local create the nodes of a run, and remove them."""
 
-from __future__ import annotations
-
 import threading
 from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence

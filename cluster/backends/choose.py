@@ -1,7 +1,5 @@
 """Chooses the backend of a run, and lists the capabilities that each backend lacks on this machine."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from contextlib import closing, suppress

@@ -10,8 +10,6 @@ The order matters: first thaw disks. A process that waits for a frozen disk cann
 removed, and a frozen file system even outlives its last mount.
 """
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import os

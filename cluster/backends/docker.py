@@ -15,8 +15,6 @@ Within `reuse.keeping_hosts`, a cluster may take the containers and the network 
 disks and port numbers, and only if the containers are exactly as they were at their start.
 """
 
-from __future__ import annotations
-
 import contextlib
 import copy
 import ipaddress

@@ -3,8 +3,6 @@
 docker-py reads contexts, too, but ignores $DOCKER_CONTEXT, and finds none while there is no config.json.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

@@ -1,7 +1,5 @@
 """The Docker engine: finds it, builds the node image, and connects to agents, the main processes of containers."""
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import importlib

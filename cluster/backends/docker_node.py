@@ -1,7 +1,5 @@
 """A node that is a container: its limits, its uploads, and its addresses if clients need the relay."""
 
-from __future__ import annotations
-
 import logging
 import socket
 from collections.abc import Sequence

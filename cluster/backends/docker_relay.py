@@ -5,8 +5,6 @@ connections, and a client is refused only if nothing of it was sent. One that co
 server ends is reset instead, which makes an operation `info` that could have been `fail`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import itertools

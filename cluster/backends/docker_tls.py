@@ -1,7 +1,5 @@
 """Engines that speak TLS: the client's certificates, and a connection that two threads can use."""
 
-from __future__ import annotations
-
 import os
 import selectors
 import ssl

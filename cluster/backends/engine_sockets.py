@@ -1,7 +1,5 @@
 """Where container engines listen by default. It does not import the Docker client, which is slow to load."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -5,8 +5,6 @@ a loop device for root, our own FUSE file system for other users. For root, the 
 of the node's agent: other processes do not see it, and the kernel removes it after the node's last process.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

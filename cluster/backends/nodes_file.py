@@ -1,7 +1,5 @@
 """Reads a nodes file, the hosts of an ssh cluster: one `[user@]host[:port]` per line, with `#` for comments."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from pathlib import Path

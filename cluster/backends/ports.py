@@ -1,7 +1,5 @@
 """Gives the nodes of the local backend ports that no other cluster has, and that no recent cluster has had."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import secrets

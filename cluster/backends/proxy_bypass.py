@@ -5,8 +5,6 @@ connection for each message, or uses UDP, is not seen here; `run/monitors/proxy_
 proxy.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable, Collection, Mapping, Sequence
 

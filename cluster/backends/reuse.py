@@ -3,8 +3,6 @@
 Only Docker's hosts are kept: containers take seconds to make and remove, while local hosts are just processes.
 """
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import threading

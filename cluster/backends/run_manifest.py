@@ -5,8 +5,6 @@ user may be able to write to the folder. The run's owner is identified by pid, s
 reused pid, or the same pid in another container, is not mistaken for it.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

@@ -4,8 +4,6 @@ Nothing stays on a host. When its connection ends, or is silent for too long, th
 system, and removes its disk, firewall chain and folder.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import logging

@@ -1,7 +1,5 @@
 """Removes leftovers of crashed runs from ssh hosts, if their agents could not do it themselves."""
 
-from __future__ import annotations
-
 import json
 import secrets
 import shlex

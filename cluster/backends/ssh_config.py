@@ -1,7 +1,5 @@
 """Reads the settings for a host from ~/.ssh/config and /etc/ssh/ssh_config, as `ssh -G` resolves them."""
 
-from __future__ import annotations
-
 import os
 import pwd
 import re

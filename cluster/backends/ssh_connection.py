@@ -1,7 +1,5 @@
 """Connects to hosts over ssh: jump hosts, keys, known hosts, and errors that say what to do."""
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import getpass

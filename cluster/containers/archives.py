@@ -1,7 +1,5 @@
 """Tar archives with one top entry, in which mounts travel between containers with their owners and modes."""
 
-from __future__ import annotations
-
 import copy
 import hashlib
 import io

@@ -1,7 +1,5 @@
 """Finds out whether libfaketime works with a program of an image. The answer is cached, as images never change."""
 
-from __future__ import annotations
-
 import posixpath
 import tempfile
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Asks Compose for the services of a compose file, and describes the containers that it would make of them."""
 
-from __future__ import annotations
-
 import json
 import os
 import posixpath

@@ -1,7 +1,5 @@
 """Finds the keys of a compose file that capsize does not apply. A key that is not listed here is one of them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The settings with which capsize runs a container, and those that it leaves out."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Reads what `docker inspect` prints about a container: its names, its command, and its place in a Compose project."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Iterator, Mapping, Sequence

@@ -3,8 +3,6 @@
 The command adds a tag that names its process. The first build after its end removes that tag.
 """
 
-from __future__ import annotations
-
 import contextlib
 import re
 from typing import Any

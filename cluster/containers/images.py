@@ -1,7 +1,5 @@
 """Pulls or builds the user's images, once for each command. Built ones get tags of capsize, so the user's own stay."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

@@ -1,7 +1,5 @@
 """A set-up job. No fault hits it, so it is an ordinary container of its own image, on the network of the run."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

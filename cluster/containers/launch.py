@@ -1,7 +1,5 @@
 """The commands with which a node runs a container; `cluster/agent/image/launcher.py` executes them."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping
 from typing import Any

@@ -4,8 +4,6 @@ A job sees no node's disk, and nodes do not share one. So files travel as archiv
 node to the containers that wait for it.
 """
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Reads the configuration that a container mounts: through the engine if it exists, else from this machine."""
 
-from __future__ import annotations
-
 import contextlib
 import io
 import os

@@ -3,8 +3,6 @@
 Writing several hundred MB into each node, and removing them again, took longer than the run itself.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Mapping
 from typing import Any

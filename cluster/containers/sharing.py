@@ -1,7 +1,5 @@
 """Decides which mounts the nodes really share. Data is never shared, because each node's disk must fail alone."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import replace

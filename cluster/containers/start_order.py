@@ -1,7 +1,5 @@
 """Starts nodes and jobs as Compose does: each one as soon as its `depends_on` is met."""
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import math

@@ -1,7 +1,5 @@
 """Logs what takes minutes: downloads, builds and images. `cli/progress.py` shows the messages to the user."""
 
-from __future__ import annotations
-
 import logging
 import threading
 import time

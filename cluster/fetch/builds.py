@@ -1,7 +1,5 @@
 """Runs the user's builds, once for each command and setting, and quotes their errors."""
 
-from __future__ import annotations
-
 import atexit
 import contextlib
 import fcntl

@@ -1,7 +1,5 @@
 """The cache of downloaded and built files on the controller, and the commands that fill it."""
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import hashlib

@@ -1,7 +1,5 @@
 """The folder in which all processes of one command share what they have built."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import shutil

@@ -4,8 +4,6 @@ This machine's apt downloads them if its programs run on the nodes. Otherwise, a
 newer than the nodes, apt runs in a container of the node image.
 """
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

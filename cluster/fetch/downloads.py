@@ -1,7 +1,5 @@
 """Downloads files by URL, checks their SHA-256, and applies CAPSIZE_MIRROR to the addresses of makers."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import os

@@ -1,7 +1,5 @@
 """Reads from the header of a program or shared library whether it can run on a platform."""
 
-from __future__ import annotations
-
 import re
 import struct
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Gets files through the Docker engine: a program out of an image, and Debian packages by the node image's apt."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import posixpath

@@ -3,8 +3,6 @@
 The controller downloads everything, once, and uploads it to the nodes, which therefore need no network.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 import sys

@@ -1,7 +1,5 @@
 """The platform of the nodes: capsize fetches and builds programs for it, not for the controller."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import platform

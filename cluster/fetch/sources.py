@@ -1,7 +1,5 @@
 """The sources of a released program. `first_of` tries them in order: the makers' own first, a third party's last."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 import tempfile

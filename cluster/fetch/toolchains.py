@@ -4,8 +4,6 @@ This machine needs no Go, Node, Java or Maven: capsize fetches them. Nodes need 
 file, and adapters upload `node` or a Java runtime.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -1,7 +1,5 @@
 """Unpacks untrusted archives: no file can land outside the target folder."""
 
-from __future__ import annotations
-
 import lzma
 import os
 import shutil

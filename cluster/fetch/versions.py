@@ -1,7 +1,5 @@
 """Release numbers: reads the option `version`, compares releases, and refuses another release than the requested."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from itertools import zip_longest

@@ -1,7 +1,5 @@
 """Runs the `build` of a TOML file, and keeps its `files`: the next build may remove them while a run uploads them."""
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import os

@@ -5,8 +5,6 @@ the operations, and the known system still finds the leader, changes members and
 disappears without `command` was one of the user's own client.
 """
 
-from __future__ import annotations
-
 import contextlib
 import functools
 from collections.abc import Callable, Mapping

@@ -1,7 +1,5 @@
 """Checks an adapter's class when it is loaded, and lists all its problems at once."""
 
-from __future__ import annotations
-
 import difflib
 import inspect
 import re

@@ -1,7 +1,5 @@
 """What all described systems have in common whose servers run in the user's images."""
 
-from __future__ import annotations
-
 import contextlib
 import posixpath
 import re

@@ -1,7 +1,5 @@
 """Tests copies of containers: those that `compose` describes, or those that exist. The user's own are only read."""
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import re

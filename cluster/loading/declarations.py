@@ -4,8 +4,6 @@ An annotated attribute is a key of TOML files, and is stored in run.json. An opt
 JSON-lines protocol; one whose result cannot change during a run is also a key of TOML files.
 """
 
-from __future__ import annotations
-
 import inspect
 import logging
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Systems that are described by data, not by a Python class: the hooks that `toml_file` builds an adapter from."""
 
-from __future__ import annotations
-
 import atexit
 import json
 import os

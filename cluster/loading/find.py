@@ -3,8 +3,6 @@
 The value is an installed system (entry point group `capsize.systems`), `module:Class`, or `file.toml`.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Mapping

@@ -4,8 +4,6 @@ The wrappers replace the methods of the adapter itself. An object around it woul
 their class and their attributes, and an adapter's own calls of its hooks are guarded, too.
 """
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Callable
 from typing import Any, get_type_hints

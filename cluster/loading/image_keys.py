@@ -1,7 +1,5 @@
 """The keys `image`, `dockerfile`, `compose` and `jobs` of a TOML file."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field

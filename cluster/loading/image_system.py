@@ -1,7 +1,5 @@
 """Runs the commands of a description in the image that `image` or `dockerfile` names."""
 
-from __future__ import annotations
-
 import logging
 import posixpath
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """Find adapters that are Python classes: installed systems by name, and others by `module:Class`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from functools import cache
 from importlib.metadata import entry_points

@@ -1,7 +1,5 @@
 """What a TOML file says about the nodes of each role: `[roles.NAME]` on top of `[node]`, and their ports."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The placeholders of a TOML file, and how they differ from the braces of JSON, a shell or a server's own templates."""
 
-from __future__ import annotations
-
 import logging
 import re
 from collections.abc import Collection, Iterable, Mapping

@@ -1,7 +1,5 @@
 """Optional hooks as requests to a client: {"f": "remove_member", "value": "n3"}. `declarations` defines their form."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import json

@@ -20,8 +20,6 @@
 `declarations` derives the keys for attributes and hooks from `System`. docs/reference/toml.md has the full reference.
 """
 
-from __future__ import annotations
-
 import difflib
 import functools
 import re

@@ -1,7 +1,5 @@
 """Converts data from TOML or JSON to the type of an annotation, and back."""
 
-from __future__ import annotations
-
 import dataclasses
 import json
 import math

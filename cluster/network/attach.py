@@ -3,8 +3,6 @@
 It replaces itself by the program, which keeps its pid. So signals to the node reach the program itself.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import sys

@@ -5,8 +5,6 @@ the controller have no such variable.
 """
 # ruff: noqa: PTH115, PTH208 (pathlib costs more than these system calls)
 
-from __future__ import annotations
-
 import contextlib
 import os
 import select

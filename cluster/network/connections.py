@@ -1,7 +1,5 @@
 """Lists the established TCP connections of this machine with their traffic, by sock_diag(7). Linux only."""
 
-from __future__ import annotations
-
 import socket
 import struct
 import sys

@@ -1,7 +1,5 @@
 """The streams between two nodes: a cut or shaped flow holds, delays or ends what travels over its connections."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

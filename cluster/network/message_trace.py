@@ -5,8 +5,6 @@ candidate requests votes, and a granted vote is binding. So `checker/invariants/
 and leaders for unmodified programs.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import time

@@ -1,7 +1,5 @@
 """A running Maelstrom program, as the router sees it: its pipes, its log, and lines that wait for it."""
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import os

@@ -14,8 +14,6 @@ In a shaped flow, datagrams are delayed, lost, duplicated, corrupted and reorder
 down, and keep their bytes and order, as with TCP: lost or corrupted data arrives 200 ms later.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

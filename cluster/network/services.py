@@ -12,8 +12,6 @@ Each service is as weak as Maelstrom's, to reveal programs that rely on stronger
 They run in the router's process, so faults do not affect them.
 """
 
-from __future__ import annotations
-
 import itertools
 import json
 import random

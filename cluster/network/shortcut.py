@@ -5,8 +5,6 @@ than its system calls. All else stays with the loop: faults, full buffers, error
 On other systems than Linux, the loop does everything.
 """
 
-from __future__ import annotations
-
 import os
 import select
 import selectors

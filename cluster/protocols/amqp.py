@@ -4,8 +4,6 @@ It uses one channel on one connection, one request at a time, and no retries. Co
 method numbers in the specification.
 """
 
-from __future__ import annotations
-
 import struct
 
 from capsize.cluster.protocols.stream import Stream

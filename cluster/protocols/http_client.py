@@ -4,8 +4,6 @@ A connection that is refused or times out raises DefiniteError, because nothing 
 any other error means that the outcome is unknown.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import time

@@ -4,8 +4,6 @@
 operation. Errors are those of `http.client`, because adapters catch them.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import socket

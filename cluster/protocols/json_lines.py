@@ -8,8 +8,6 @@
 It works over a TCP connection, or over stdin and stdout of a program. See docs/reference/client-protocol.md.
 """
 
-from __future__ import annotations
-
 import atexit
 import contextlib
 import json

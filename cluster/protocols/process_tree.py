@@ -1,7 +1,5 @@
 """Ends a user's program together with what it has started: a client often stands behind a script or a build tool."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal

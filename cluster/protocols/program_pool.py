@@ -4,8 +4,6 @@ Each outcome but `ok` ends a client. If every next one had to start a JVM, or im
 leave the processors to starting clients, and few requests would reach the servers.
 """
 
-from __future__ import annotations
-
 import contextlib
 import copy
 import threading

@@ -4,8 +4,6 @@ A conditional write whose revision does not match has certainly no effect. So it
 is not a hidden retry: at most one write takes effect. After any other error the operation ends, with that outcome.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable, Generator, Mapping, Sequence
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ there is such a route, `connect` of every Python socket takes it. Other programs
 only use what `Node.reach` returns.
 """
 
-from __future__ import annotations
-
 import errno
 import socket
 from collections.abc import Callable, Generator

@@ -4,8 +4,6 @@ Its errors have the right meaning for `Client.invoke`. A refused connection rais
 sent. A timeout or a closed connection raises another error, because the request may have been executed.
 """
 
-from __future__ import annotations
-
 import codecs
 import contextlib
 import json

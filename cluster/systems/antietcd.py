@@ -4,8 +4,6 @@ It supports a part of etcd's JSON API, so this adapter uses etcd's client. Its R
 for reads that go to the leader (`--stale_read 0`); `reads=linearizable` sets that.
 """
 
-from __future__ import annotations
-
 import hashlib
 import itertools
 import json

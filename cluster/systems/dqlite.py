@@ -4,8 +4,6 @@ Only the leader answers. It serves reads without checking that it is still the l
 `reads=linearizable` the client therefore sends a write before each read.
 """
 
-from __future__ import annotations
-
 import json
 import struct
 import time

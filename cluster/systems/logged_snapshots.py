@@ -3,8 +3,6 @@
 The names of the snapshot files would tell the same, but listing them blocks while a fault holds the disk.
 """
 
-from __future__ import annotations
-
 import re
 import threading
 from dataclasses import dataclass, field

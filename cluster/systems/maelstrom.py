@@ -5,8 +5,6 @@ delay, duplicates and reordering need neither root nor Docker. A program runs in
 `bin` are made absolute first.
 """
 
-from __future__ import annotations
-
 import os
 import shlex
 import shutil

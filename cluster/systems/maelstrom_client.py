@@ -3,8 +3,6 @@
 Whether an error is definite follows Maelstrom's table of error codes; a program's own codes are not definite.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 from collections.abc import Mapping

@@ -5,8 +5,6 @@ reads=standby`. The first call of `status` initialises the first node, and the o
 unseal themselves after a restart.
 """
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import json

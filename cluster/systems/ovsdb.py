@@ -4,8 +4,6 @@ A server answers reads from its local copy. Here each read is in a transaction w
 data, unless you set `--opt reads=local`.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

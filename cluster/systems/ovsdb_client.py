@@ -1,7 +1,5 @@
 """The client for ovsdb-server, over JSON-RPC: registers are rows, and every operation is one transaction."""
 
-from __future__ import annotations
-
 import json
 import secrets
 from collections.abc import Mapping, Sequence

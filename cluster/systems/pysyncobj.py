@@ -4,8 +4,6 @@ All operations go through the Raft log, including reads. PySyncObj itself reads 
 `--opt reads=local` does. A node without a leader rejects a command at once instead of waiting for a leader.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from contextlib import closing

@@ -5,8 +5,6 @@ the addresses of the links to the others. So links can be cut on the local backe
 Administrative requests go to a node through Erlang's `erl_call`.
 """
 
-from __future__ import annotations
-
 import json
 import math
 import re

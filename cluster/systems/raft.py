@@ -5,8 +5,6 @@ Beyond that, the server has event traces, membership changes, snapshots on reque
 upgrade between, backups and forced recovery.
 """
 
-from __future__ import annotations
-
 import itertools
 import json
 import time

@@ -1,7 +1,5 @@
 """Where the releases of etcd, NATS and OpenBao come from. The addresses follow the makers' release scripts."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from capsize.cluster.fetch.downloads import ANSWER_S

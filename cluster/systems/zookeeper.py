@@ -4,8 +4,6 @@ Every server answers reads from its local data. Before each read, the client sen
 `sync` with `reads=sync`, and nothing with `reads=local`.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

@@ -4,8 +4,6 @@ Every key is a znode. Each server answers reads from its local data. A read is l
 same session, and almost linearizable after `sync`, which a leader answers without checking that it still leads.
 """
 
-from __future__ import annotations
-
 import json
 import struct
 from collections.abc import Generator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Keeps the crash points of one step armed on the nodes' disks, and waits until a node reaches one."""
 
-from __future__ import annotations
-
 import contextlib
 import logging
 from collections.abc import Mapping

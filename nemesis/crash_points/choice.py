@@ -4,8 +4,6 @@ Of all armed points, the first one that a node reaches wins. So frequent and tri
 never get their turn.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from capsize.history.cluster.crash_points import DEPOSED, RECOVERING, KnownPoints, base_rank, operation_of

@@ -5,8 +5,6 @@ armed point changes nothing for the checkers. While a node waits there, the step
 the node go on, and arms the point again.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The steps of a schedule that wait at crash points."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, replace

@@ -1,7 +1,5 @@
 """Learns the crash points of a run: which operations the disks see, in which state of a node, and after which fault."""
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import threading

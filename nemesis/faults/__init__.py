@@ -3,8 +3,6 @@
 A new family needs its module and a line in `FAMILIES`. `composite/` has the faults that consist of several steps.
 """
 
-from __future__ import annotations
-
 import importlib
 from collections.abc import Iterable, Mapping
 from dataclasses import fields

@@ -4,8 +4,6 @@ Both use optional hooks of the adapter, and the probe reads the system's status.
 fault is skipped.
 """
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass, field, replace
 

@@ -3,8 +3,6 @@
 It also blocks capsize's own status requests: a leader that is cut off goes on leading, but capsize does not see it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any

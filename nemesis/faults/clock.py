@@ -5,8 +5,6 @@ The probe checks that a process of the node has read the changed clock. With lib
 them have loaded the library, and reads the clock in a further process with the same settings.
 """
 
-from __future__ import annotations
-
 import random
 from abc import abstractmethod
 from collections.abc import Callable

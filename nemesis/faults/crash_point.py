@@ -1,7 +1,5 @@
 """Faults that stay armed beside all others, and crash a node at a file operation (`nemesis/crash_points/`)."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass
 from typing import ClassVar

@@ -17,8 +17,6 @@ Heal: `truncate` puts the data back. After the other two, a node that runs stays
 gets its file repaired and is started.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Sequence
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ Only one fault at a time may hold a disk; a second one is skipped. A fault lands
 disks: otherwise it cannot touch their data.
 """
 
-from __future__ import annotations
-
 import random
 from abc import abstractmethod
 from collections.abc import Callable, Sequence

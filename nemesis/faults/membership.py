@@ -11,8 +11,6 @@ majority with the servers that do not know of the removal yet, but two could. A 
 its nodes, too, join one at a time.
 """
 
-from __future__ import annotations
-
 import random
 import threading
 from collections.abc import Mapping, Sequence

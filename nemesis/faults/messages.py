@@ -1,7 +1,5 @@
 """Faults that affect only messages of one type: for example, appends are lost while votes arrive."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass
 from typing import Any

@@ -11,8 +11,6 @@ Shapes (x | y: the two groups cannot reach each other):
     deaf      the target sends, but cannot receive
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor

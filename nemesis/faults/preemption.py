@@ -1,7 +1,5 @@
 """The preemption of a goroutine. Only the simulator can do that (docs/how-to/simulate-goroutines.md)."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass
 

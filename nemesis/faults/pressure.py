@@ -4,8 +4,6 @@ The probe reads the limit from the kernel. For CPU it also measures how much a b
 If a node needs more memory than the limit, the kernel kills it; it is restarted when the fault heals.
 """
 
-from __future__ import annotations
-
 import random
 from abc import abstractmethod
 from collections.abc import Sequence

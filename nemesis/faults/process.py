@@ -1,7 +1,5 @@
 """Faults that kill or pause processes."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Rare answers of a library's environment (docs/reference/driver-protocol.md). Only the simulator has them."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from capsize.nemesis.faults.preemption import SimulatedOnly

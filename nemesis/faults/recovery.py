@@ -4,8 +4,6 @@ Both faults may lose acknowledged writes. They record a rollback, which tells th
 runs beside them, and they do not begin while nodes differ in release or settings: no operator would recover so.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace

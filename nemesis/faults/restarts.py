@@ -1,7 +1,5 @@
 """Faults that stop nodes gracefully, or restart them in a given order."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass
 

@@ -5,8 +5,6 @@ sends its own packets over every link and measures what arrives. If another faul
 the link is open, and ignores it if it stays cut. If all links stay cut, the fault is skipped.
 """
 
-from __future__ import annotations
-
 import math
 import random
 import statistics

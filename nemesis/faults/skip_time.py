@@ -4,8 +4,6 @@ It is fair because no node runs while the clocks differ: all are stopped first, 
 A node that is down skips, too, and starts with the new time.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ One fault changes one node. So the cluster is mixed between two of them, and is 
 `nemesis/rollout.py` schedules them for all nodes.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace

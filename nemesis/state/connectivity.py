@@ -1,7 +1,5 @@
 """Computes which nodes stay connected under cuts, and which of them can reach a majority."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 

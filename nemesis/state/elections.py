@@ -1,7 +1,5 @@
 """The elections that a run has seen, from the answers of nodes that claim to lead."""
 
-from __future__ import annotations
-
 import threading
 
 

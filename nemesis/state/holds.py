@@ -3,8 +3,6 @@
 Two kills may want the same node down. The node starts again only when the last of them has released it.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ A link opens only when no fault cuts it any more. Several faults on one link add
 lost if either fault drops them, and the lowest rate applies.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterable, Mapping
 

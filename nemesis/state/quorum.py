@@ -1,7 +1,5 @@
 """Which nodes stay connected under all active faults, and whether a quorum is left."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 

@@ -124,13 +124,13 @@ class MemberSnapshotIgnored(Core):
 )
 class MemberInstalledNotSaved(Core):
     installed: Configuration | None = None
-    previous: Configuration
+    replaced: Configuration
 
     def load_snapshot(self, snapshot: Snapshot) -> None:
-        self.previous, is_running = self.configuration, self.applied_index > 0
+        self.replaced, is_running = self.configuration, self.applied_index > 0
         super().load_snapshot(snapshot)
         self.installed = self.configuration if is_running else None
 
     def snapshot_configuration(self) -> Configuration:
         applied = super().snapshot_configuration()
-        return self.previous if applied == self.installed else applied
+        return self.replaced if applied == self.installed else applied

@@ -1,7 +1,5 @@
 """A run and its history get the same verdict, from everything in the run's folder."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """All checkers of a run are called in the same way, and one that breaks cannot make the run valid."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Which checker judges a file if the user names none: its operations decide, or an error asks."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """A valid run says what it did not test: what is possible there, fair, and did not happen."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

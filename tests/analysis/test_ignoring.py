@@ -1,7 +1,5 @@
 """`--ignore` lets a run pass with a known bug, and still fails it for anything else."""
 
-from __future__ import annotations
-
 import pytest
 
 from capsize.analysis.ignoring import Ignored, names_of

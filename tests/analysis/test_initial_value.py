@@ -1,7 +1,5 @@
 """Guess the initial value of the keys in a history."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from pathlib import Path

@@ -1,7 +1,5 @@
 """An anomaly matches a known bug only if every fact fits, and then says so wherever it is shown."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

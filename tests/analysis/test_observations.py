@@ -1,7 +1,5 @@
 """What an adapter observed is checked from the stored history, and so is what it reported as `wrong`."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """What a stored run's files show of elections, and when the times in them may be compared."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

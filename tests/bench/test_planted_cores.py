@@ -1,7 +1,5 @@
 """`bench/planted_cores.py` counts only what the unchanged library passes, and continues where it stopped."""
 
-from __future__ import annotations
-
 import importlib
 import json
 from collections import Counter

@@ -1,7 +1,5 @@
 """The recipes of planted mistakes are complete, and `bench/planted_servers.py` changes and counts what they mean."""
 
-from __future__ import annotations
-
 import importlib
 import os
 import re

@@ -1,7 +1,5 @@
 """`bench/quirks.py` continues a series, and counts only what it has measured."""
 
-from __future__ import annotations
-
 import importlib
 from pathlib import Path
 

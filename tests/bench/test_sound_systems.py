@@ -1,7 +1,5 @@
 """`bench/sound_systems.py` continues after an interruption, and counts each verdict."""
 
-from __future__ import annotations
-
 import importlib
 import json
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The docs show the survey's recorded runs."""
 
-from __future__ import annotations
-
 import importlib
 from pathlib import Path
 

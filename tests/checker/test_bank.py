@@ -1,7 +1,5 @@
 """The total of all accounts, whatever was moved."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -3,8 +3,6 @@
 A failure prints the seed and the history. `bench/fuzz.py` runs a million.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

@@ -1,7 +1,5 @@
 """A history judged while it grows: the first answer that nothing explains is found, and nothing right is stopped."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterable
 from typing import Any

@@ -1,7 +1,5 @@
 """Sequential consistency: the verdict of an oracle that tries every order, and a witness that is impossible alone."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Sequence
 from dataclasses import replace

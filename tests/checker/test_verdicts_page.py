@@ -1,7 +1,5 @@
 """The smallest run for each rule of verdicts.md; and random ones, judged by an oracle written from the page."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """The command line: every mistake of a user gives one error line and the right exit code."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """The help of each command, and the suggestion for an unknown option."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Hostile input from users, servers and adapters: it ends in one error line that is safe to print."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

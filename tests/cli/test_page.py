@@ -1,7 +1,5 @@
 """The commands that the pages show are understood, and work."""
 
-from __future__ import annotations
-
 import re
 import shlex
 import shutil

@@ -1,7 +1,5 @@
 """How a run is shown while it goes on: renewed in place on a terminal, plain lines everywhere else."""
 
-from __future__ import annotations
-
 import io
 import os
 import pty

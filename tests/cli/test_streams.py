@@ -1,7 +1,5 @@
 """Closed pipes and full disks end no run, and only a verdict exits 1."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

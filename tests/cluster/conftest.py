@@ -1,7 +1,5 @@
 """A running appender on each kind of place: local on either kind of disk, docker, ssh. Every test leaves it healed."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 from collections.abc import Generator, Iterator

@@ -1,7 +1,5 @@
 """The cluster around the nodes: starting, being ready, the leader, and saying what went wrong."""
 
-from __future__ import annotations
-
 import os
 import re
 import threading

@@ -1,7 +1,5 @@
 """What a node tells after a failed start."""
 
-from __future__ import annotations
-
 import os
 import sys
 from pathlib import Path

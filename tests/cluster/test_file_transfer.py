@@ -1,7 +1,5 @@
 """How folders are packed for the nodes; `backends/test_all_backends.py` copies files to real ones."""
 
-from __future__ import annotations
-
 import io
 import sys
 import tarfile

@@ -1,7 +1,5 @@
 """A node without libfaketime gets this machine's, but only if it runs there."""
 
-from __future__ import annotations
-
 import platform
 import shutil
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Real processes that read a configuration file, and that join a first node which leads alone."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Real processes that need a set-up command, and that can advertise another host but no other port."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import socket

@@ -1,7 +1,5 @@
 """The driver of etcd's raft is built for the version that a server was built with."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Two adapters describe one cluster: each node belongs to one of them, and both have the same state."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

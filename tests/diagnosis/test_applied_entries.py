@@ -1,7 +1,5 @@
 """Entries that had no effect on some node."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from typing import Any
 

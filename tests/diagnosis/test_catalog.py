@@ -1,7 +1,5 @@
 """Every anomaly name of a built-in checker has a row, and every kind of violation has a sentence."""
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """What a reader sees first: the assumptions that fit, stopped nodes, members, and lines of the nodes' logs."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Which lines of the nodes' logs are quoted for a stall or a crash."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The terminal, issue.md and verdict.json give the same diagnosis."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

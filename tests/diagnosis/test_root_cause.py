@@ -1,7 +1,5 @@
 """The earliest violation that explains others comes first, and one sentence says what it is."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from mentions import mentions, mentions_only

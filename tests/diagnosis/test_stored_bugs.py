@@ -1,7 +1,5 @@
 """A regression suite: stored runs of real bugs in public servers. capsize was tuned on them."""
 
-from __future__ import annotations
-
 import tarfile
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """What is stuck at the end of a run, from traces written by hand."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

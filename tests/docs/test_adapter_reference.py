@@ -1,7 +1,5 @@
 """The reference of adapters has every attribute, hook, key and request that the code knows."""
 
-from __future__ import annotations
-
 import dataclasses
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The pages on checking files and on anomalies say what the code does."""
 
-from __future__ import annotations
-
 import io
 import re
 import shlex

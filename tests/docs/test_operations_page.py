@@ -1,7 +1,5 @@
 """The page of operations is that of today's workloads."""
 
-from __future__ import annotations
-
 import runpy
 from pathlib import Path
 

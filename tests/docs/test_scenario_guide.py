@@ -1,7 +1,5 @@
 """The scenario of the guide "Write a scenario" fails on the release with the bug, and passes on the current one."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """`capsize doctor` finds the mistake of each wrong adapter, and none in a correct one."""
 
-from __future__ import annotations
-
 import itertools
 import re
 import shutil

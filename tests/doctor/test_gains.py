@@ -1,7 +1,5 @@
 """The doctor says what an adapter could add, and gives up on a cluster that is gone."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """A client that does not return what it read is found before its answers are compared."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, cast
 

@@ -1,7 +1,5 @@
 """Real runs of servers that go into the background or hang, and what these runs keep."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

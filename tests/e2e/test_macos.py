@@ -1,7 +1,5 @@
 """A short `make campaign` on a controller that imitates macOS (see `fakes/macos.py`)."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

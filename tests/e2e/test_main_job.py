@@ -1,8 +1,6 @@
 """The main job on real nodes, through the command line: valid when the Raft is right, invalid when it is not,
 and nothing left behind when the tool is killed."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

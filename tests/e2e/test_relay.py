@@ -1,7 +1,5 @@
 """Runs whose clients reach the containers through the relay. `.ci/run` also tries engines that really have no route."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Transactions on real nodes: what a right system does is valid, and half a transaction is seen."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

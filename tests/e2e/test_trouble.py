@@ -1,7 +1,5 @@
 """Real runs on a machine that is set up badly, runs out of something, or is suspended."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

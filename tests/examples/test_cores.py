@@ -1,7 +1,5 @@
 """The drivers of capsize and of examples/cores are built, and their libraries are valid in virtual time."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from pathlib import Path

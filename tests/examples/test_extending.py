@@ -1,7 +1,5 @@
 """The page on extending holds: its files, written as they stand there, do what its commands say."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Consul and MongoDB need only a short TOML file and a short client; the runs need `consul` or `mongod` on the PATH."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 

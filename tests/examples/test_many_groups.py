@@ -1,7 +1,5 @@
 """Kafka and Hazelcast are built from Maven, and a default run gives the verdict that their READMEs state."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

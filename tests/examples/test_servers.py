@@ -1,7 +1,5 @@
 """The servers around Raft libraries are built, and valid when their leader is killed."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

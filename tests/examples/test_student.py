@@ -1,7 +1,5 @@
 """examples/cores/student: a student's files compile unchanged, and each planted mistake is named as its rule."""
 
-from __future__ import annotations
-
 import importlib
 import os
 import re

@@ -1,7 +1,5 @@
 """Each server of the survey that a registry serves is built and run by the test of one of its known bugs."""
 
-from __future__ import annotations
-
 import json
 import tomllib
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The tutorial holds: its files are the examples, and every command prints what the page says it prints."""
 
-from __future__ import annotations
-
 import re
 import shlex
 import shutil

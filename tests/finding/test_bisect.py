@@ -1,7 +1,5 @@
 """The version that brought a bug, and the one that mended it, by as few runs as can tell."""
 
-from __future__ import annotations
-
 import pytest
 
 from capsize.errors import AdapterError, UsageError

@@ -4,8 +4,6 @@ The commands are in findings/commands.json, the results in docs/findings.md. Bot
 time. Most pairs take half a minute or more, and are left to `make test-long`.
 """
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import json

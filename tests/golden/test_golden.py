@@ -8,8 +8,6 @@ That also finds a trial for a mutant that has none, or that its trial no longer 
 line means that the simulator or the reference Raft runs differently.
 """
 
-from __future__ import annotations
-
 import hashlib
 import html
 import json

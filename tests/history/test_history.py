@@ -1,7 +1,5 @@
 """The history: pairing, closed intervals, columns, the split by key, and what is refused."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 from itertools import combinations, pairwise

@@ -1,7 +1,5 @@
 """The store: a folder for each run, links, and one line for whatever cannot be written."""
 
-from __future__ import annotations
-
 import json
 import resource
 import subprocess

@@ -1,7 +1,5 @@
 """A short hunt meets every family of faults, gives few kinds many chances, and leaves out what cannot work."""
 
-from __future__ import annotations
-
 import json
 import pickle
 from collections import Counter

@@ -1,7 +1,5 @@
 """A hunt on a testbed without a cluster: what it finds, how small it makes it, and that nothing ends it for good."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import re

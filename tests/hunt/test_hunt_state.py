@@ -1,7 +1,5 @@
 """hunt.json keeps its format."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from capsize.history import store

@@ -1,7 +1,5 @@
 """A hunt keeps many workers busy, and loses no result when they finish out of order."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from concurrent.futures import Future
 from pathlib import Path

@@ -1,7 +1,5 @@
 """What a hunt in a core does about requests that never succeed, corrected drivers, and signals."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

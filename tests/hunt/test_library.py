@@ -1,7 +1,5 @@
 """A hunt on real nodes also simulates their Raft library."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """A hunt works through the generated scenarios: it repeats what was missed, shares the work, and continues later."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from functools import cache

@@ -1,7 +1,5 @@
 """Generations of a hunt: the same whoever carries them out, and from wherever they go on."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """What is recorded of a fault, that it is healed whatever happened, and when it is skipped."""
 
-from __future__ import annotations
-
 import itertools
 import threading
 import time

@@ -1,7 +1,5 @@
 """A user's own fault, from a file outside capsize, is loaded, generated, verified, healed and replayed."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 from typing import ClassVar

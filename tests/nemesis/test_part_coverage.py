@@ -1,7 +1,5 @@
 """Generated scenarios are chosen for the pairs of values that are still open, and then for the triples."""
 
-from __future__ import annotations
-
 from itertools import combinations, islice
 from random import Random
 

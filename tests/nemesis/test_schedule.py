@@ -1,7 +1,5 @@
 """Schedules: the same from the same seed, one kind never moving another, read and written by people."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

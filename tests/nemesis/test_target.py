@@ -1,7 +1,5 @@
 """Whom symbols mean, whom nobody is, and how quorum-aware targets count what other faults hold."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Collection
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """Triggers: read and written by people, waited for, and told when they never come."""
 
-from __future__ import annotations
-
 import json
 import re
 import threading

@@ -1,7 +1,5 @@
 """A bench for cores: messages, disks and time move only when the test says so."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any

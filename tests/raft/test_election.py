@@ -1,7 +1,5 @@
 """§5.1, §5.2, §5.4.1; thesis §9.6 (pre-vote), §4.2.3 (protected leaders), §6.2 (check quorum)."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Thesis chapter 4: one server at a time, learners first, the newest configuration in the log counts."""
 
-from __future__ import annotations
-
 import pytest
 
 from capsize.raft.configuration import Configuration

@@ -1,7 +1,5 @@
 """Mutants: each has a name, one small override, and leaves the clean code alone."""
 
-from __future__ import annotations
-
 import contextlib
 import inspect
 import random

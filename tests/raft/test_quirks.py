@@ -1,7 +1,5 @@
 """Each quirk behaves as it says, and combines with mutants."""
 
-from __future__ import annotations
-
 import pytest
 
 from capsize.cluster.loading.declarations import ATTRIBUTES

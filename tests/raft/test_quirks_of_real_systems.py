@@ -1,7 +1,5 @@
 """The quirks that come from the docs of real systems behave as they say, and the cluster keeps serving."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import socket

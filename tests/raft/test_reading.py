@@ -1,7 +1,5 @@
 """Thesis §6.4: linearizable reads by ReadIndex, on any server; §6.4.1: leases."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

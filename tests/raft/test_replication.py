@@ -1,7 +1,5 @@
 """§5.3 and §5.4.2: AppendEntries on both sides, and when an entry is committed."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from capsize.raft.events import MessageReceived, Persisted, Recovered

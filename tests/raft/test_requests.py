@@ -1,7 +1,5 @@
 """§8: clients at any server, definite and indefinite answers, one application for each request."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """§7: snapshots, compaction, InstallSnapshot; sessions and configuration inside."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from capsize.raft.events import MessageReceived, Recovered

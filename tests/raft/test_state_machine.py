@@ -1,7 +1,5 @@
 """§8, thesis §6.3: deterministic commands, sessions, and a hash that shows what two servers hold."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """The trace: one whole JSON object a line, whatever clients put into it; spelt out by hand as JSON would have it."""
 
-from __future__ import annotations
-
 import json
 import random
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """A browser for the report's tests, and the builder of synthetic runs."""
 
-from __future__ import annotations
-
 import importlib.util
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Mutants that break a rule of Raft: the verdict shows the nodes' events, the node, the rule and its source."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The checklist of scenarios, from the lines of a history to the terminal."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """`issue.md` of an invalid run holds what a maintainer needs: the evidence, how to repeat it, and where it was seen."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

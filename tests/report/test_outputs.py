@@ -1,7 +1,5 @@
 """What programs read: JSON held against its schema, JUnit XML, and the summary of a job; from real commands."""
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Callable

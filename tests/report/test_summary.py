@@ -1,7 +1,5 @@
 """The summary of a failure: its rows, its one cause, its size, and foreign text in each output."""
 
-from __future__ import annotations
-
 import shlex
 from dataclasses import replace
 from pathlib import Path

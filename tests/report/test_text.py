@@ -1,7 +1,5 @@
 """The text on stdout: verdict first, the command that repeats the run last."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from pathlib import Path

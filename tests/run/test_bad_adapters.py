@@ -1,7 +1,5 @@
 """Adapters that raise, hang, return nonsense or lack a method: the error names them, and the run ends soon."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The first signal ends a run gently; before there is anything to judge, it ends the run at once."""
 
-from __future__ import annotations
-
 import contextlib
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """A hunt makes hundreds of runs in one process, which often may have only 1,024 files open."""
 
-from __future__ import annotations
-
 import gc
 import json
 import os

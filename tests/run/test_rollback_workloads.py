@@ -1,7 +1,5 @@
 """A workload whose checkers do not know what a rollback may lose is never combined with one."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

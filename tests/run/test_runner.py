@@ -1,7 +1,5 @@
 """Whole runs on a fake cluster in this process: steps, verdict, and files after an error."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import signal

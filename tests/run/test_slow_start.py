@@ -1,7 +1,5 @@
 """A cluster that declares no start timeout gets a warning, and then more time."""
 
-from __future__ import annotations
-
 from unittest.mock import Mock
 
 import pytest

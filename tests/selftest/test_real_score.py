@@ -1,7 +1,5 @@
 """The score on real nodes: every mutant has the same runs until it is caught, and an interrupted score goes on."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any

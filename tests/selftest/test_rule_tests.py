@@ -5,8 +5,6 @@ does not list for that style is played on the plain server instead. A style can 
 through the log do with a bug in reads, so such a row may fail in the long tests.
 """
 
-from __future__ import annotations
-
 import json
 import zlib
 from pathlib import Path

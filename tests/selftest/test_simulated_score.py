@@ -1,7 +1,5 @@
 """The score comes from the checkers: it falls when a checker is replaced by one that always passes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

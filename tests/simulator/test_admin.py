@@ -1,7 +1,5 @@
 """Changes of members: which nodes are asked for, when a change has landed, and what a run says if none does."""
 
-from __future__ import annotations
-
 import json
 import re
 from typing import Any

@@ -1,7 +1,5 @@
 """Drivers: programs that speak the protocol, and what is said about those that do not."""
 
-from __future__ import annotations
-
 import re
 import shlex
 import sys

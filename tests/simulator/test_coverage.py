@@ -1,7 +1,5 @@
 """Coverage is read with the real tools of Go and LLVM, from small programs whose unreached code is known."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Crashes are named by their innermost line, or by what the library wrote last."""
 
-from __future__ import annotations
-
 import traceback
 
 import pytest

@@ -1,7 +1,5 @@
 """A core must answer the same alone and in a batch."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from primary_core import HELLO, Primary

@@ -1,7 +1,5 @@
 """The first difference between two answers to one event."""
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Callable
 

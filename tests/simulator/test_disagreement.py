@@ -1,7 +1,5 @@
 """Nodes that applied different entries at one index: the verdict says what made that possible, and claims no more."""
 
-from __future__ import annotations
-
 import json
 import re
 import sys

@@ -1,7 +1,5 @@
 """Disks of simulated nodes: what is left after a killed process, and after a loss of power."""
 
-from __future__ import annotations
-
 from capsize.simulator.disk import Disk
 
 

@@ -1,7 +1,5 @@
 """Two leaders in one term: the verdict says how both could be elected."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

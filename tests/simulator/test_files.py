@@ -1,7 +1,5 @@
 """Files on simulated disks, as the reference Raft's storage uses them."""
 
-from __future__ import annotations
-
 import random
 from base64 import b64decode, b64encode
 from pathlib import Path

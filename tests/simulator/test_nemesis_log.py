@@ -1,7 +1,5 @@
 """What a simulated run records about its faults, and what its report shows of them."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

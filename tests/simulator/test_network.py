@@ -1,7 +1,5 @@
 """The network repeats old messages."""
 
-from __future__ import annotations
-
 from capsize.simulator.network import Network
 
 

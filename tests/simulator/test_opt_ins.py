@@ -1,7 +1,5 @@
 """Ranges of settings, rare answers, learners and addresses reach the cores that ask for them, and no others."""
 
-from __future__ import annotations
-
 import random
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Preemptions are generated, end with the faults, are shrunk, and are named in the diagnosis."""
 
-from __future__ import annotations
-
 import json
 import shlex
 import sys

@@ -1,7 +1,5 @@
 """Simulated runs of the reference Raft with quirks."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

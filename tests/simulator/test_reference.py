@@ -1,7 +1,5 @@
 """The reference Raft as a core of the simulator for any Raft library."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Runs of a small core in this process: what is checked, and what faults do to it."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from typing import Any

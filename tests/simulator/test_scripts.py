@@ -1,7 +1,5 @@
 """Scripts respect the promises of leaders, and find mistakes that need a rare order of events."""
 
-from __future__ import annotations
-
 import sys
 from dataclasses import replace
 from itertools import islice

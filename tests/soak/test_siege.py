@@ -1,7 +1,5 @@
 """A part of the siege (`make siege`)."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """What a hunt draws for real nodes, what it calls what it finds, and the situations that a history shows."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from pathlib import Path

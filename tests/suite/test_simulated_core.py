@@ -1,7 +1,5 @@
 """Any Raft library on the simulator as the testbed of a hunt."""
 
-from __future__ import annotations
-
 import gc
 import json
 import shlex

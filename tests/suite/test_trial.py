@@ -1,7 +1,5 @@
 """The classes of trials, and trial.json."""
 
-from __future__ import annotations
-
 import json
 import pickle
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A few requests show which workloads cannot work with a system."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

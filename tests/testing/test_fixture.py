@@ -1,7 +1,5 @@
 """The cluster of a test, inside this process: what it leaves when it is killed, and what becomes of a broken load."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The plugin as its users have it: a repository of their own, its tests run by pytest in a process of its own."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """One order of all nodes' events that needs no clock, found without holding their traces."""
 
-from __future__ import annotations
-
 import tracemalloc
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass

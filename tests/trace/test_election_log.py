@@ -1,7 +1,5 @@
 """What etcd's Raft library logs proves broken rules of elections; a missing line accuses no node."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Trace files: deltas carried forward, cut files, and an order that needs no clock."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A user's own workload and checker, from a file outside capsize, are loaded, tried, and used for a stored run."""
 
-from __future__ import annotations
-
 import json
 import re
 import sys
@@ -28,7 +26,7 @@ def total(history):
 
 class Bank(Workload):
     checkers = (total,)
-    def requests(self, thread):
+    def requests(self, thread: OnlyForTypeCheckers):
         for rng, bank, _ in self.draws(thread):
             yield Invocation("read", bank) if rng.random() < 0.5 else Invocation("move", bank, 1)
     def on_map(self, op, held, process):

@@ -1,7 +1,5 @@
 """What the workload `lock` finds without a second holder."""
 
-from __future__ import annotations
-
 from capsize.history.columns import History
 from capsize.history.operation import Operation
 from capsize.workloads.lock import locks_without_lease

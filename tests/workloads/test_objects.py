@@ -1,7 +1,5 @@
 """The requests that scenarios get from a workload."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """Watchers go on where they, or others, broke off; what the system says of a beginning and an end is kept."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Requests are pure functions of the seed; values are never reused; keys are short-lived and shared."""
 
-from __future__ import annotations
-
 from collections import Counter
 from itertools import islice
 from typing import Any

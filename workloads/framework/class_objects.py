@@ -1,7 +1,5 @@
 """The objects of a user's class, for scenarios."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ A node that compares with its own old data knows what its own clients wrote, so 
 client writes what is known from the seed. So no request depends on an answer.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 

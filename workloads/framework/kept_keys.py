@@ -1,7 +1,5 @@
 """Keeps old keys in use while a fault aims at their Raft group. The load would otherwise move on within seconds."""
 
-from __future__ import annotations
-
 
 class KeptKeys:
     """A run sets `keys`; a workload asks `replace` for the key of each request."""

@@ -1,7 +1,5 @@
 """The keys of the built-in workloads, for scenarios."""
 
-from __future__ import annotations
-
 import itertools
 import threading
 from collections.abc import Iterator, Mapping, Sequence

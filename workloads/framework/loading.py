@@ -3,8 +3,6 @@
 A user's class is tried out before the run starts, so that its errors show as one-line errors.
 """
 
-from __future__ import annotations
-
 import inspect
 import sys
 from collections.abc import Mapping, Sequence
@@ -125,7 +123,7 @@ def _check_methods(made: Workload) -> None:
     """Raise UsageError if a member has the name of a method of `Workload`, but does not take its arguments."""
     for name, method in vars(Workload).items():
         if inspect.isfunction(method) and not name.startswith("_"):
-            arguments = inspect.getfullargspec(method).args[1:]
+            arguments = method.__code__.co_varnames[1 : method.__code__.co_argcount]
             try:
                 signature_of(getattr(made, name)).bind(*arguments)
             except TypeError:

@@ -1,7 +1,5 @@
 """What the scenarios need of a workload: new objects, and requests that fill, change, query and drain them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any, Protocol
 

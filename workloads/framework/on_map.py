@@ -5,8 +5,6 @@ attempt with a fresh read is safe. A failed read had no effect either. Only a ca
 whole operation has.
 """
 
-from __future__ import annotations
-
 from typing import Any, ClassVar, Protocol
 
 from capsize.cluster.client import Client

@@ -5,8 +5,6 @@ can double the orders for the rest of the object's life, and so can two commands
 So most objects are soon replaced, and a lasting one gets fewer commands as it ages.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter, deque
 from dataclasses import dataclass, field

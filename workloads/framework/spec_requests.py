@@ -1,7 +1,5 @@
 """The commands and queries of a user's `Spec` class: in the load, in probes and at the end of a run."""
 
-from __future__ import annotations
-
 import itertools
 import math
 import threading

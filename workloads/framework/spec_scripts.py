@@ -1,7 +1,5 @@
 """The objects and the requests of a class's scripts. `capsize/run/scripts/` decides when and where they are sent."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import replace
 from functools import cached_property

@@ -1,7 +1,5 @@
 """Which object each client of a `Spec`'s load watches next, and from which revision."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from random import Random
 from typing import Any

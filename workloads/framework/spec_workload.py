@@ -1,7 +1,5 @@
 """The workload for a user's `Spec` class: its requests, the limits on its timers, and the watches of its events."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Collection, Sequence
 from random import Random

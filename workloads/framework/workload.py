@@ -5,8 +5,6 @@ reads use it again, so that the cost of a check does not grow with the length of
 a read shows which write it saw.
 """
 
-from __future__ import annotations
-
 import random
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Mapping

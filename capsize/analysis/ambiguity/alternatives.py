@@ -5,8 +5,6 @@ fields that were not read. capsize checks the log again with each meaning that t
 refusal leaves the meaning blank, and its first choice is the one that shows the anomaly.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from capsize.analysis.ambiguity import answers, fields, outcomes

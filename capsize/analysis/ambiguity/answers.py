@@ -3,8 +3,6 @@
 Each function returns the question for the user if the verdict depends on its answer, else None.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Sequence
 from itertools import islice

@@ -1,7 +1,5 @@
 """A log that has a verdict, and the means to check it again in another reading."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Refuse a log instead of giving a verdict that may rest on a misreading."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from capsize.checker.models import MODELS, AppendOnlyList, KeyValue, Queue, Set

@@ -1,7 +1,5 @@
 """Questions about fields that were not read: one may be the key, or have the arguments or the answers."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import combinations, islice
 

@@ -4,8 +4,6 @@ An unknown outcome allows all that `ok`, `fail` and "found another value" allow.
 outcome is unknown remains in every meaning. Each function returns the question for the user, or None.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from itertools import islice

@@ -1,7 +1,5 @@
 """Which checks judged a simulated run, and why others could not. No check is skipped in silence."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from capsize.analysis.simulation.evidence import SimulatedEvidence

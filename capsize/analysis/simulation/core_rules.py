@@ -1,7 +1,5 @@
 """The verdict on a rule that a simulated core reported as broken."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The evidence of a simulated run, and its files: `history.jsonl`, a trace for each node, and `simulation.json`."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -3,8 +3,6 @@
 It is a file of its own, so that the history and the traces are those of a real run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """Crashes and stalls of a simulated run, and whether it proves anything."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

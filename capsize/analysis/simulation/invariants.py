@@ -1,7 +1,5 @@
 """Raft's invariants in a simulated run: all of them on a full trace, and a few on what other cores report."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import replace
 

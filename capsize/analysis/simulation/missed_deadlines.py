@@ -1,7 +1,5 @@
 """The anomaly of a simulated core that missed a bound, or broke a promise of its `hello`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from capsize.analysis.simulation.facts import Expected, Missed

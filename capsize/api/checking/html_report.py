@@ -1,7 +1,5 @@
 """Write the HTML report of a history or run that `capsize check` checked."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import TYPE_CHECKING

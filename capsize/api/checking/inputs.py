@@ -1,7 +1,5 @@
 """Prepare what `capsize check` reads: pipes, and the user's function for the records of a log."""
 
-from __future__ import annotations
-
 import stat
 import sys
 from collections.abc import Callable, Generator, Sequence

@@ -1,7 +1,5 @@
 """Decide which files of `capsize check` are one history. If that is a guess and the verdict depends on it, refuse."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """The notes under the verdict on a file: what it leaves out, and hints for reading it."""
 
-from __future__ import annotations
-
 import shlex
 from collections import Counter
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The verdict of `capsize check` on one path, or what is wrong with the file."""
 
-from __future__ import annotations
-
 import shlex
 import sys
 import time

@@ -3,8 +3,6 @@
 This module does not import click, whose import takes longer than it takes to check a small history.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import re
 import shlex

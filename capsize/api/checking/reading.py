@@ -1,7 +1,5 @@
 """Show how a log was read: one operation of each kind, and how many of that kind there are."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 import numpy as np

@@ -3,8 +3,6 @@
 The user knows what a field or a word means; capsize never fills a blank by looking at values.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterator
 from dataclasses import dataclass

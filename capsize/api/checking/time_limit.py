@@ -4,8 +4,6 @@ A child process checks with growing budgets and reports each verdict. At the lim
 compiled code, and also if capsize was killed. Its last report is what is known.
 """
 
-from __future__ import annotations
-
 import os
 import pickle
 import signal

@@ -1,7 +1,5 @@
 """Starts and ends drivers for `capsize simulate --coverage`: a driver writes its counters only when it exits."""
 
-from __future__ import annotations
-
 from collections.abc import Generator, Sequence
 from contextlib import contextmanager
 

@@ -1,7 +1,5 @@
 """The options of `simulate` that say which runs to make, and the command that repeats one of them."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace

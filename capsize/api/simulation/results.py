@@ -1,7 +1,5 @@
 """The results of `capsize simulate`: as text, as JSON, and as test cases for CI."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """Runs of a Raft library in virtual time, checked like real ones: what `capsize simulate` does."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack, closing, nullcontext, suppress
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """`capsize bisect FINDING --versions …`: which version introduced a bug, and which fixed it."""
 
-from __future__ import annotations
-
 import json
 import math
 import shlex

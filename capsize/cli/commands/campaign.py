@@ -1,7 +1,5 @@
 """`capsize campaign`: many runs and one verdict."""
 
-from __future__ import annotations
-
 import json
 import shlex
 import sys

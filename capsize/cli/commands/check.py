@@ -1,7 +1,5 @@
 """`capsize check`: its options; `api/checking/paths.py` does the work."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """`capsize cleanup`: remove leftovers of crashed runs."""
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Sequence

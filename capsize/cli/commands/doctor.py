@@ -1,7 +1,5 @@
 """`capsize doctor`: check an adapter on a real cluster, and list what can be tested with it."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """`capsize hunt`: search for bugs, for example overnight."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """`capsize init`: write the files that are needed to test the system in this folder."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

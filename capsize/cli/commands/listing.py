@@ -1,7 +1,5 @@
 """`capsize list`: the names that the other commands accept."""
 
-from __future__ import annotations
-
 import json
 import textwrap
 from collections import defaultdict

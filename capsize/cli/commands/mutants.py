@@ -1,7 +1,5 @@
 """`capsize mutants`: count how many known bugs capsize catches. Each mutant of the reference Raft has one bug."""
 
-from __future__ import annotations
-
 import datetime
 import json
 import sys

@@ -1,7 +1,5 @@
 """`capsize replay`: ask whether the bug of a finding is still there, or repeat a stored run once."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`capsize run`: one run, from starting the clusters to the verdict."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import click

@@ -1,7 +1,5 @@
 """`capsize serve`: show the store in a browser, including runs that are still going on."""
 
-from __future__ import annotations
-
 import contextlib
 import secrets
 import sys

@@ -1,7 +1,5 @@
 """`capsize shrink RUN`: turn a failed run into a finding that is small and reproduces often."""
 
-from __future__ import annotations
-
 import json
 import shlex
 import time

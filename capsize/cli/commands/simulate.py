@@ -1,7 +1,5 @@
 """`capsize simulate`: runs of a Raft library in virtual time, checked like real ones."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from pathlib import Path

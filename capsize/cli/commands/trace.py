@@ -1,7 +1,5 @@
 """`capsize trace`: follow one write through the cluster, by the events that the nodes recorded."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Chooses the client that `capsize init` writes."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path

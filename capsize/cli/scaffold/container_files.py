@@ -1,7 +1,5 @@
 """Finds compose files for `capsize init`, and reads them without building or pulling anything."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from pathlib import Path

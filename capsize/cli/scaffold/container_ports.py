@@ -1,7 +1,5 @@
 """Finds the port for clients in what Docker knows about a container. It is a guess, so `capsize init` prints it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any

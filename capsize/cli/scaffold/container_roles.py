@@ -1,7 +1,5 @@
 """Sorts the containers of a Compose project into roles, by their names, their programs and their dependencies."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from itertools import islice

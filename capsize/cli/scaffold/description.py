@@ -1,7 +1,5 @@
 """Fills the templates of `capsize init` for one server and one client."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Mapping

@@ -1,7 +1,5 @@
 """Finds the containers of a cluster for `capsize init`: in a compose file, made by Compose, or running."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

@@ -3,8 +3,6 @@
 Several servers are compared: what differs is a node's own, and a list with all their ports is the list of members.
 """
 
-from __future__ import annotations
-
 import http.client
 import os
 import re

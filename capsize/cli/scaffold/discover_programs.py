@@ -1,7 +1,5 @@
 """Finds the programs of a project, and puts the likely server before its benchmarks, shells and other tools."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Finds the Dockerfiles of a project, and reads what they build and start without building anything."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import posixpath

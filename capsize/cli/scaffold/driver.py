@@ -1,7 +1,5 @@
 """`capsize init --core`: write a core that `capsize simulate` can run at once, with the protocol done."""
 
-from __future__ import annotations
-
 import shlex
 from pathlib import Path
 

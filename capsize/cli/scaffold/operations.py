@@ -1,7 +1,5 @@
 """Fit the templates of `capsize init` to a server's operations: reads and writes of keys, or those of a Spec."""
 
-from __future__ import annotations
-
 import re
 
 SPEC_FILE = "spec.py"

@@ -1,7 +1,5 @@
 """The folder in which `capsize init` runs: its own files, and the answers of its build tools."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

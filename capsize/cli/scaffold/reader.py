@@ -1,7 +1,5 @@
 """`capsize init --reader LOG`: write the function that `capsize check LOG --read` calls, with this log's fields."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """What a generated workflow installs: this capsize, from its repository and at its commit."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The candidates for the server: programs, Dockerfiles and clusters of containers; and the user's choice among them."""
 
-from __future__ import annotations
-
 import os
 from collections import Counter
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """`capsize init` for a server: chooses it, writes its description, client and test, and says what is left to do."""
 
-from __future__ import annotations
-
 import importlib.util
 import os
 import shlex

@@ -1,7 +1,5 @@
 """The reads and transfers of a bank, in capsize's own format and in Jepsen's."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from fractions import Fraction
 from typing import Any, NamedTuple

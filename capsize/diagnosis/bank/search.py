@@ -1,7 +1,5 @@
 """Search for the parts of transfers that explain a read with a wrong total: one half, or else a few."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from itertools import combinations

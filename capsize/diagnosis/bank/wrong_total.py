@@ -1,7 +1,5 @@
 """Explain a read with a wrong total: the parts of transfers that it saw, and whether the error lasts."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from fractions import Fraction

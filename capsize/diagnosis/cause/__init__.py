@@ -5,8 +5,6 @@ stopped     a node that serves no more: since when, and after which fault
 members     what nodes that disagree about the members named before and after
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from capsize.checker.assumptions.fit import FIGURE, Attempt

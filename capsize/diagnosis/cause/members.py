@@ -1,7 +1,5 @@
 """Nodes that end with wrong members: which voters each of them named before and after."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from capsize.diagnosis.kinds import line

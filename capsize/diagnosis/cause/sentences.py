@@ -1,7 +1,5 @@
 """An assumption that fits, in words. The condition is what the checker proved; what follows holds if it is true."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 

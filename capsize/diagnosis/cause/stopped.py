@@ -1,7 +1,5 @@
 """A node that serves no more while others do: since when, after which fault, and what it logged then."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import asdict

@@ -1,7 +1,5 @@
 """A possible cause of an early or a late timer: what happened between its command and the wrong answer."""
 
-from __future__ import annotations
-
 from capsize.history.cluster.clock_changes import skips_in, wall_shifts
 from capsize.history.cluster.last_restarts import last_restarts
 from capsize.history.cluster.timeline import Timeline

@@ -8,8 +8,6 @@ observed violation, are grouped by what their wrong answers have in common (`ans
 evidence shows, never what may lie behind it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import product

@@ -1,7 +1,5 @@
 """Anomalies that only clients saw: group them by what the wrong answers have in common, and say that."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass

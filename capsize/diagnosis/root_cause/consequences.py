@@ -5,8 +5,6 @@ different data to wrong answers (Raft paper §5.4.3; thesis §3.6.3). So an anom
 and of every later one.
 """
 
-from __future__ import annotations
-
 from capsize.diagnosis.catalog import Stage, stage_of
 from capsize.history.verdict import Anomaly
 

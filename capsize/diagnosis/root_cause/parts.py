@@ -5,8 +5,6 @@ user or the server is never a reference. The author puts it in double quotes (`v
 errors of the anomaly's own operations may also stand bare.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from typing import NamedTuple

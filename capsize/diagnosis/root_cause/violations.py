@@ -1,7 +1,5 @@
 """The sentence for each kind of violation (`Facts.kind`): what one node did, or several."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 

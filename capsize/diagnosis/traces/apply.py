@@ -1,7 +1,5 @@
 """What the nodes applied, if their data is wrong: skipped entries, repeated requests, equal inputs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import cache, cached_property

@@ -1,7 +1,5 @@
 """What the traces add to an anomaly: when a server stopped, when a vote was synced, which command an entry holds."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from capsize.diagnosis.kinds import line

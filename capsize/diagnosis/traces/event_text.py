@@ -1,7 +1,5 @@
 """An event of a trace in words, for a reader who sees it without the events around it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from capsize.history.json_object import JsonObject

@@ -1,7 +1,5 @@
 """The steps that show a crash or a stall."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -3,8 +3,6 @@
 The simulator knows only the kind of a core's messages, not their contents.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 

@@ -1,7 +1,5 @@
 """One step in the short account of an anomaly."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Literal
 

@@ -3,8 +3,6 @@
 Every sentence counts events of the last seconds of the traces, or quotes a node's last state.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 

@@ -1,7 +1,5 @@
 """The steps that show a violated invariant: the events that prove it, and those that led to it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from string import ascii_uppercase

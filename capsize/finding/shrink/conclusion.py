@@ -1,7 +1,5 @@
 """What the tries of a search add up to: the finding with its rate, its needs and its cause."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import replace

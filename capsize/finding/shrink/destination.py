@@ -1,7 +1,5 @@
 """The file to which `capsize shrink` writes. It replaces only a worse finding of the same failure."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from pathlib import Path
 

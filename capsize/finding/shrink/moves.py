@@ -1,7 +1,5 @@
 """The candidates that a search on real nodes tries. None of these moves always helps, so their results compete."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Chooses the workloads that may show a rare anomaly more often than that of its run."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Runs the tries of a search on real nodes, and adds them up to a finding. `shrink` and hunts share it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path

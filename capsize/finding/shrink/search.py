@@ -10,8 +10,6 @@ Delta debugging does not work on real nodes: it assumes that a failure repeats, 
 chances. The next try follows from the tries so far, so a hunt can ask for one at a time, and can continue.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """`capsize shrink`: runs the search for one stored run, and keeps the best finding on disk."""
 
-from __future__ import annotations
-
 import contextlib
 import shutil
 import time

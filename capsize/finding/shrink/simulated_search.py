@@ -1,7 +1,5 @@
 """Shrinks a simulated finding and measures its rate. It continues from the finding that is already in the file."""
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Finds the failed run from which `capsize shrink` starts."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """How well each candidate of a search has done, and which one leads."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The order in which a search tries its moves: first make the failure frequent, then make it simple."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass

@@ -7,8 +7,6 @@ A *hypothesis* says: each strike of one kind, the trigger, causes the anomaly wi
 after a second kind has struck. Bayes' rule weighs the hypotheses.
 """
 
-from __future__ import annotations
-
 import math
 from collections import defaultdict
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """The tries of one search, in a file that lets an interrupted search continue."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 See docs/reference/history-format.md, "Order".
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from functools import partial

@@ -1,7 +1,5 @@
 """Add the event objects of `history.jsonl` to a pairing, from a file or from memory."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import compress, repeat
 from typing import Any

@@ -4,8 +4,6 @@ For all formats, this module refuses a completion without an invocation, two ope
 invocation after `info`, and an unknown outcome.
 """
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress

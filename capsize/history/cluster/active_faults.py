@@ -1,7 +1,5 @@
 """The intervals in which faults were active."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """A history as one of its Raft groups sees it, so that checks and reports for one group serve a run with many."""
 
-from __future__ import annotations
-
 import heapq
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """What faults did to the nodes' clocks. The times of a history itself stay on capsize's one monotonic clock."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, NamedTuple

@@ -1,7 +1,5 @@
 """The crash points that runs have seen, and the crashes at them (docs/reference/crash-points.md)."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field

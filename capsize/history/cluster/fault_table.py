@@ -4,8 +4,6 @@ Checkers, diagnosis and reports ask `RecordedFault.facts`, and never compare nam
 in `nemesis/faults/` and `simulator/nemesis/`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from typing import Literal

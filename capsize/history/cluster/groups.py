@@ -4,8 +4,6 @@ A `groups` line has what changed in one node's answer, a `key-group` line where 
 are about one group name it in `group`. A run without these lines has one group, which is called None.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """The restarts of all nodes at the end of a run. They are no faults: no schedule has them."""
 
-from __future__ import annotations
-
 from capsize.history.cluster.timeline import Timeline, names
 
 

@@ -1,7 +1,5 @@
 """What nodes reported about themselves when they were polled, and the roles that these reports prove."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any

@@ -3,8 +3,6 @@
 Each is a nemesis line `rollback` in the history. The time from one rollback to the next is an *era*.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import asdict, dataclass

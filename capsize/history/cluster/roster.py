@@ -4,8 +4,6 @@ Every check that could blame a node asks here first. A node that capsize damaged
 wiped has forgotten its votes, and a system that moves votes has other voters than at its start.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from functools import cached_property
 from typing import Any, NamedTuple

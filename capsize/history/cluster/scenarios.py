@@ -1,7 +1,5 @@
 """The scenarios of a recorded run."""
 
-from __future__ import annotations
-
 from capsize.history.cluster.timeline import RecordedFault
 
 EVERY_NODE = "every-node"

@@ -1,7 +1,5 @@
 """Which recorded faults are steps of the run's schedule, and which scenarios the run has begun."""
 
-from __future__ import annotations
-
 from capsize.history.cluster.scenarios import AIMED_AT, EVERY_NODE
 from capsize.history.cluster.timeline import SCENARIO, STEP_OF_SCENARIO, RecordedFault, Timeline
 

@@ -1,7 +1,5 @@
 """The lines that say which objects belong to scripts. A script reads its object itself, so no final read does."""
 
-from __future__ import annotations
-
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import Value

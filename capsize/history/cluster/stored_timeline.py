@@ -1,7 +1,5 @@
 """Reads the nemesis' lines of a stored history, without parsing its operations."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -6,8 +6,6 @@ Lines may come from other tools or from a damaged file, so reading never fails: 
 is skipped, and a field of the wrong type counts as missing.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace

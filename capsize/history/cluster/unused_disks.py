@@ -1,7 +1,5 @@
 """What the probe of a disk fault records if its nodes had not written to their disks."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from capsize.history.cluster.timeline import RecordedFault

@@ -1,7 +1,5 @@
 """Which node ran which release when, read from the faults `upgrade` and `downgrade` and from run.json."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any

@@ -12,8 +12,6 @@ Its reader gives blocks of `Events` to a `Pairing`, or complete operations to `H
 `capsize --help` imports this module, so it imports the others only when it needs them.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from contextlib import suppress

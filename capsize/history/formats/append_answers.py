@@ -3,8 +3,6 @@
 Other appends answer with their own item, a length or a position in the log. Only the whole history tells them apart.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -5,8 +5,6 @@ positions in the order of all events, ret is -1 if it never returned; status is 
 Values read from maps begin with `=`, so that the empty string (no value) can be written.
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Any

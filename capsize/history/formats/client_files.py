@@ -1,7 +1,5 @@
 """Recognise files that each have the operations of other clients of one run."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Sequence
 from itertools import islice

@@ -1,7 +1,5 @@
 """Read files that gzip, xz, bzip2 or zstd compressed. The first bytes say which one did, whatever the file's name."""
 
-from __future__ import annotations
-
 import io
 import re
 from collections.abc import Callable

@@ -8,8 +8,6 @@
 - binary, of 2019: five 64-bit numbers, three texts, then sessions, transactions and events, each counted
 """
 
-from __future__ import annotations
-
 import re
 import struct
 from collections.abc import Iterator

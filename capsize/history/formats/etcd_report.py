@@ -8,8 +8,6 @@ made the revision of this value. Otherwise it can only have made a revision that
 such revision, it changed nothing. A revision that no request can have made means that a client's file is missing.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Find the histories and the runs in a folder."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Several files that are one history, because each client wrote its own."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 from pathlib import Path, PosixPath

@@ -5,8 +5,6 @@ An event has `type`, `f` and `process`. With `time_ns` it is an event of `histor
 with a colon, as in Clojure.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """Read JSON with any line breaks: an array, values one after the other, or the lists inside one object."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Generator, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Read and write capsize's own `history.jsonl` (docs/reference/history-format.md), block by block."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress

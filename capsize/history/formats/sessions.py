@@ -9,8 +9,6 @@
 The order between sessions is unknown, so `History.sessions_only` is True.
 """
 
-from __future__ import annotations
-
 import re
 import struct
 from collections.abc import Iterable, Iterator

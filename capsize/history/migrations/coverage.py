@@ -1,7 +1,5 @@
 """The situations that hunts counted. Up to release 0.10, only a label had their parts. Do not adapt its wording."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

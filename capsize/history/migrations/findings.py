@@ -9,8 +9,6 @@
 | 6 | from 0.11 | in 0.11, `aim` played the scenarios of some scripts before the schedule |
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from itertools import pairwise
 from typing import Any

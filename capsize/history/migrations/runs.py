@@ -1,7 +1,5 @@
 """What the run.json of an earlier release means: which evidence it has, and which folders belong together."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from pathlib import Path

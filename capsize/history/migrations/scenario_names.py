@@ -1,7 +1,5 @@
 """The names that scenarios had up to release 0.11."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

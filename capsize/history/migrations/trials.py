@@ -4,8 +4,6 @@ Sizes, settings, load and faults are taken over. Later trials need no translatio
 that they have up to release 0.11, such as `exact_faults` and `revision`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

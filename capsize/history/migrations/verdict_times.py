@@ -1,7 +1,5 @@
 """Times that old verdicts have only in their sentences. Like `verdicts`, this keeps the wording of those releases."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import replace

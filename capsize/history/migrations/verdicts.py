@@ -3,8 +3,6 @@
 The wording here is that of the releases that wrote these verdicts. Do not adapt it to today's checkers.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import replace

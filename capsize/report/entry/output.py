@@ -1,7 +1,5 @@
 """The trace of one log entry as text for a terminal, as JSON, and as a self-contained page with a sequence diagram."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -6,8 +6,6 @@ If a follower's log did not fit, its refusals and the overwritten entries belong
     print(as_text(trace))                     # see output.py, also for as_json and as_html
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 

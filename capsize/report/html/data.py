@@ -3,8 +3,6 @@
 Times are microseconds since the run began. 100,000 operations take a few megabytes of the page.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import fields

@@ -3,8 +3,6 @@
 Checkers write times as seconds, which may be rounded. The operations of the anomaly have the exact times.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from decimal import Decimal
 from itertools import product

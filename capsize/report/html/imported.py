@@ -1,7 +1,5 @@
 """The times and line numbers of an imported file, as its report shows them."""
 
-from __future__ import annotations
-
 from itertools import islice
 from pathlib import Path
 from typing import Any

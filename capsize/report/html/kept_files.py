@@ -1,7 +1,5 @@
 """The nodes' data and stacks that a failed run has kept, for `kept.html.j2`."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import quote

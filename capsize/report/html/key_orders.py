@@ -4,8 +4,6 @@ The fast engines only decide, so the plain search finds the orders again, within
 states with them: other orders may fit as well, and the system may have followed one of those.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from capsize.checker.budget import Budget

@@ -1,7 +1,5 @@
 """The nodes' logs as the page has them: merged in time, and of long logs only the part around the anomaly."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any

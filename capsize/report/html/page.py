@@ -5,8 +5,6 @@ escapes markup, `embedded` escapes the data, and a content security policy allow
 or damaged file becomes a note; the page shows the rest.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json

@@ -1,7 +1,5 @@
 """The scenarios on the page of a test: their table, and their spans on the timeline."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any

@@ -1,7 +1,5 @@
 """The page's scripts and styles, without the indentation and the comments that only their authors need."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from pathlib import Path

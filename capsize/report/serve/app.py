@@ -4,8 +4,6 @@ Every answer has a content security policy. Reports contain a script, so they ar
 forged report cannot read other pages.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

@@ -1,7 +1,5 @@
 """Compare two runs: the results of their tests; and two tests: settings, outcomes, faults, anomalies and figures."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from functools import lru_cache

@@ -4,8 +4,6 @@ Every part of a path is opened relative to its parent folder, without following 
 lead out of the store, even if it appears during the access.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import stat

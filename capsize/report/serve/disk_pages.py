@@ -1,7 +1,5 @@
 """The pages that are files in the store. They open without a server, as from the artifact of a CI job."""
 
-from __future__ import annotations
-
 import shlex
 from dataclasses import dataclass
 from functools import cache, lru_cache

@@ -1,7 +1,5 @@
 """The page of a hunt: its findings, its progress, and which faults were tested in which state of the cluster."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from collections.abc import Iterable, Mapping

@@ -1,7 +1,5 @@
 """The state of a running run, read from its growing history: counts, rates, the leader, active faults."""
 
-from __future__ import annotations
-
 import os
 from collections import Counter, deque
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Read a text file of any size page by page, or search it for a text."""
 
-from __future__ import annotations
-
 import os
 from dataclasses import dataclass, field
 from typing import BinaryIO

@@ -1,7 +1,5 @@
 """Templates and static files of `capsize serve` and of the pages in the store."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

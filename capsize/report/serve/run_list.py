@@ -1,7 +1,5 @@
 """The runs and campaigns of a store as rows to search, filter and sort. Unchanged files are not read again."""
 
-from __future__ import annotations
-
 import logging
 import re
 import time

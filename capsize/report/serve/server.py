@@ -1,7 +1,5 @@
 """The web server of `capsize serve`: by default on loopback; it ends without waiting for open streams."""
 
-from __future__ import annotations
-
 import errno
 import ipaddress
 import socket

@@ -5,8 +5,6 @@ connections, a running client program. The new process loads the adapter again. 
 adapter and the nodes had when the cluster started, such as a password or a path, and asks capsize for addresses.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal

@@ -1,7 +1,5 @@
 """The final reads: every key on every node, until the node answers or its time is over."""
 
-from __future__ import annotations
-
 import contextlib
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Sequence

@@ -1,7 +1,5 @@
 """Keeps a part of the load on the Raft groups that faults aim at: a fault in an idle group shows little."""
 
-from __future__ import annotations
-
 import threading
 from itertools import chain, zip_longest
 

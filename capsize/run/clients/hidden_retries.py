@@ -3,8 +3,6 @@
 The history has one write then, but the system may apply two. So a correct system can look broken.
 """
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 

@@ -5,8 +5,6 @@ no retry by itself. HTTP/2, and so gRPC, also sends pings and window updates at 
 frames: it counts requests, and withholds only answers.
 """
 
-from __future__ import annotations
-
 import contextlib
 import re
 import socket

@@ -1,7 +1,5 @@
 """Clients that any thread may borrow for one request: a few for each node."""
 
-from __future__ import annotations
-
 import contextlib
 import math
 import threading

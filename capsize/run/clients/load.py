@@ -3,8 +3,6 @@
 A client that exceeds every timeout is abandoned together with its thread, and a new thread continues for it.
 """
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import logging

@@ -1,7 +1,5 @@
 """Slows the creation of objects down if they are expensive, as when each is a Raft group or a table of its own."""
 
-from __future__ import annotations
-
 import threading
 from collections import deque
 from statistics import median

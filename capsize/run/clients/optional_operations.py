@@ -3,8 +3,6 @@
 Adapters need not list what they lack, and many have only `read`, `write` and `cas`. So capsize tries.
 """
 
-from __future__ import annotations
-
 import itertools
 import logging
 

@@ -9,8 +9,6 @@ The clients that get answers share the whole rate. One whose requests fail tries
 requests that the others have passed meanwhile.
 """
 
-from __future__ import annotations
-
 import threading
 
 from capsize.seed import stream

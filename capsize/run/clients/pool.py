@@ -1,7 +1,5 @@
 """All clients of a run: its loads, and the single clients of a test."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import threading

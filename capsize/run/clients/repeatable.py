@@ -5,8 +5,6 @@ the second one. A later send cannot make it `fail`, because the first one may st
 a line `sent-again`, whose answer `checker/cluster/repeated_answers.py` compares with the first.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Callable
 from typing import Any

@@ -3,8 +3,6 @@
 A request is taken only once, so written values stay unique.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable, Collection, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Which nodes serve, as the answers to all clients show. A `Sender` tries the others only now and then."""
 
-from __future__ import annotations
-
 import itertools
 import threading
 from collections import Counter

@@ -1,7 +1,5 @@
 """Sends single requests of the workload, to one node or to any that serves. Each is an operation of the history."""
 
-from __future__ import annotations
-
 import threading
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """How one request ended. Only `worker.py` decides that."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any

@@ -1,7 +1,5 @@
 """Keeps the clients that wait for a dead Raft group from starving the live ones."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Hashable
 

@@ -3,8 +3,6 @@
 Ten JVMs that start together can occupy a small machine for longer than the cluster may go without a write.
 """
 
-from __future__ import annotations
-
 import contextlib
 import logging
 from collections.abc import Iterable, Iterator

@@ -5,8 +5,6 @@ Outcomes are Jepsen's (docs/reference/history-format.md). After `info` the clien
 because the old process may still be carrying out the operation.
 """
 
-from __future__ import annotations
-
 import logging
 import threading
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence

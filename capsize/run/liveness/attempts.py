@@ -4,8 +4,6 @@ Slow is not stalled, so one probe waits for as long as the limit allows. But a n
 next one, so ordinary probes go on while that one waits.
 """
 
-from __future__ import annotations
-
 from concurrent.futures import Future
 from functools import partial
 

@@ -4,8 +4,6 @@ A server may refuse a change for a good reason, or let it wait: a lock is held, 
 such kinds from those whose failure means a stall. No error text is read.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """Who owes service now, and until when the run waits for it: the checker's own rules, on the history so far."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Collection, Generator, Sequence
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ their combinations would take too long, so a combination is a duty only if its l
 served others.
 """
 
-from __future__ import annotations
-
 import re
 import threading
 from collections import Counter, defaultdict

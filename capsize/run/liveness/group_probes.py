@@ -1,7 +1,5 @@
 """The service of each Raft group that holds keys of the workload, counted and probed like that of a whole cluster."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 

@@ -4,8 +4,6 @@
 and `catch-up`.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections import deque
 from collections.abc import Callable, Collection, Iterator, Sequence

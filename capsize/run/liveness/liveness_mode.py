@@ -7,8 +7,6 @@ one succeeds, or the limit has passed. A `liveness-mode` line records the outcom
 Each Raft group that clients use is watched like the whole cluster. One experiment runs at a time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """Which requests a probe sends for a duty, and whether a healthy server could refuse them."""
 
-from __future__ import annotations
-
 from collections import defaultdict, deque
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

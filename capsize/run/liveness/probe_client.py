@@ -1,7 +1,5 @@
 """How the request of a probe is sent, and how it gets into the history."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

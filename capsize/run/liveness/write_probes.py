@@ -4,8 +4,6 @@ A probe goes to one node through a new client, and is recorded as a `write-probe
 `vitals` line has the nodes' statuses and the load of their machines. `checker/liveness/` checks them.
 """
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import logging

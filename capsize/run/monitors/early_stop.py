@@ -4,8 +4,6 @@ A thread reads the file, so the run never waits for it. After each key, it sleep
 so uses at most a fifth of one core. An anomaly ends the load early; the verdict comes from the files as always.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import threading

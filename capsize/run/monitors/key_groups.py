@@ -3,8 +3,6 @@
 A thread does the asking, so no client waits for it.
 """
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Callable, Iterator

@@ -4,8 +4,6 @@ A `stood-still` line says that capsize was suspended, or that its machine slept.
 ports, memory or disk ran out. The text of an error is never enough for one: it may be a server's answer.
 """
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import os

@@ -1,7 +1,5 @@
 """Finds out before the load whether the servers talk past the proxy of the local backend, which cuts their links."""
 
-from __future__ import annotations
-
 from capsize.checker.cluster.probe_text import BYPASSED, PROXY_REMEDY, in_a_sentence
 from capsize.cluster.backends.local import LocalNode
 from capsize.cluster.backends.proxy_bypass import WATCH_S, find_bypassed_ports

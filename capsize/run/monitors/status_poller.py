@@ -10,8 +10,6 @@ With several Raft groups, each has its own `leader` and `status` lines, and a `g
 One request to each node still serves all groups.
 """
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import re

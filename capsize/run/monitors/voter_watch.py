@@ -1,7 +1,5 @@
 """Record which nodes vote, as `voters` lines of the history; `history/cluster/roster.py` reads them."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 from collections.abc import Mapping

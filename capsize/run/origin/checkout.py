@@ -1,7 +1,5 @@
 """Asks git about the checkout from which this capsize runs."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

@@ -4,8 +4,6 @@ Paths and times do not count, nor do capsize's own files or the machine's interp
 code has the same digest, also on another machine.
 """
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import inspect

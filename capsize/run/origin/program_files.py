@@ -1,7 +1,5 @@
 """Finds the files of the user's program, given the command that starts it. The result can never be complete."""
 
-from __future__ import annotations
-
 import contextlib
 import glob
 import os

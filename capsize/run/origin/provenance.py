@@ -1,7 +1,5 @@
 """The code and the machine that a run used."""
 
-from __future__ import annotations
-
 import platform
 import shlex
 import sys

@@ -1,7 +1,5 @@
 """Finds the sources that `go run` and `cargo run` compile, without calling the compiler."""
 
-from __future__ import annotations
-
 import contextlib
 import re
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Keeps the data directories of an invalid run, as `data/NODE.tar.gz` in its folder."""
 
-from __future__ import annotations
-
 import contextlib
 import shutil
 from typing import Any

@@ -1,7 +1,5 @@
 """The folder of a run in the store, with its run.json and schedule.json."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import os

@@ -1,7 +1,5 @@
 """Checks a finished run, and writes its verdict, issue and report. It needs only the run's folder, not its cluster."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Collects the servers' stacks when a stall is proved, into `stacks/NODE.txt`, and the members that they name."""
 
-from __future__ import annotations
-
 import contextlib
 import logging
 from typing import Any

@@ -6,8 +6,6 @@ parts. The changes that were failing come before the final reads, because the re
 them. The reads follow the final reads. All other changes come last, where they also show state that no query does.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import cached_property, partial

@@ -1,7 +1,5 @@
 """Record the members that each node names at the end of a run; `checker/cluster/members.py` checks them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The load of a test: first its scenarios, then random requests under the other steps of its schedule."""
 
-from __future__ import annotations
-
 from capsize.analysis.scenario_checklist import PROBLEM
 from capsize.config import LOAD_KEY, MAX_DEFAULT_LOAD_S, RunConfig
 from capsize.run.clients.optional_operations import can_delete

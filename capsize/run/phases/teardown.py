@@ -1,7 +1,5 @@
 """The steps after the last fault: wait for recovery, compare replicas, dump logs, remove the cluster."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import logging

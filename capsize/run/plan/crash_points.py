@@ -1,7 +1,5 @@
 """Fits the steps at crash points to a run."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from capsize.cluster.system import System

@@ -3,8 +3,6 @@
 The tables are `DEFAULT_RUNS` and the adapter's `default_faults`. They only fill in what the user left open.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, fields, replace
 

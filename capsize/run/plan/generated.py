@@ -1,7 +1,5 @@
 """Which generated scenarios are possible in a run."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable
 from functools import cache
 

@@ -3,8 +3,6 @@
 A change takes a few round trips, so faults at random times miss it, and faults in a queue never meet it.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from capsize.cluster.system import System

@@ -1,7 +1,5 @@
 """Which optional hooks a user's adapter could still add, and which faults each of them would allow."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 

@@ -10,8 +10,6 @@ A plan is completed in three steps, as more becomes known:
 The step that knows the faults writes the `Recipe`. Each later one builds the schedule from it again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cache

@@ -1,7 +1,5 @@
 """What a run could test on its backend. run.json keeps it, and `analysis/coverage_gaps.py` subtracts what it did."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Mapping
 

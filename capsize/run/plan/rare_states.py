@@ -4,8 +4,6 @@ The adapter names the states (`System.states`). Files of the run show whether on
 traces, and the history.
 """
 
-from __future__ import annotations
-
 import mmap
 import re
 from collections.abc import Iterable, Mapping

@@ -1,7 +1,5 @@
 """Builds the schedule of a real cluster. Runs, hunts and tests each describe theirs as a `Recipe`."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 

@@ -1,7 +1,5 @@
 """What a run needs of its system and its backend. If something is missing, the run is refused before it starts."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Mapping, Sequence
 

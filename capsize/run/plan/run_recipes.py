@@ -1,7 +1,5 @@
 """The recipes of single tests: for the scenarios or faults that are named, and for the default faults."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

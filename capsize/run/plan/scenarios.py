@@ -1,7 +1,5 @@
 """Which scenarios a run may play, and their steps."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Sequence
 from dataclasses import replace

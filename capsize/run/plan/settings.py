@@ -3,8 +3,6 @@
 An adapter lists them in `drawn`, such as the number of log entries between two snapshots.
 """
 
-from __future__ import annotations
-
 import contextlib
 import math
 import re

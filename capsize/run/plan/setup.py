@@ -1,7 +1,5 @@
 """How a suite wants one test played, beyond what the command line can say."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import Enum, auto

@@ -4,8 +4,6 @@ A test may rely on timeouts that outlast its run. So skips need a workload with 
 So do wall-clock faults that only the vDSO makes possible: adapters were written when such servers had none.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from capsize.cluster.backends.backend import Backend

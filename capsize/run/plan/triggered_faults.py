@@ -4,8 +4,6 @@ Such states last for milliseconds, so faults at random times miss them. A system
 nodes' logs (`states` and `moments`).
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import NamedTuple
 

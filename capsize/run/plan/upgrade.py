@@ -1,7 +1,5 @@
 """`--then`: makes the second adapter of a run, and refuses an upgrade that cannot work or would test nothing."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Generator
 

@@ -5,8 +5,6 @@ succeeded before, and nothing can have changed its object since. Some command is
 one before: an application's refusal is an answer, and has the outcome `ok`.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 

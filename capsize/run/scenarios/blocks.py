@@ -1,7 +1,5 @@
 """Notices a context manager of the session that is called without `with`, and so does nothing."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import traceback

@@ -1,7 +1,5 @@
 """The calls that a scenario or test runs in other threads. An error that it never looks at must still fail it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from concurrent.futures import Future
 from typing import Any

@@ -1,7 +1,5 @@
 """The step `snapshot`: makes a node take a snapshot, through the adapter's hook or by filling the log."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from functools import partial
 

@@ -1,7 +1,5 @@
 """The basic operations of a session: finding the leader, waiting, sending requests and cutting links."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Generator, Iterable, Mapping
 from concurrent.futures import Future
 from contextlib import AbstractContextManager

@@ -1,7 +1,5 @@
 """Faults that wait for a file operation of a node, and the count of the points at which a scenario has used them."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from itertools import pairwise
 

@@ -1,7 +1,5 @@
 """The last phase of a default run: each voter leads once, and is queried about everything that was written."""
 
-from __future__ import annotations
-
 from capsize.cluster.node import Node
 from capsize.errors import Refused
 from capsize.history.operation import Invocation, Value, freeze

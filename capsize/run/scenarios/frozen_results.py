@@ -1,7 +1,5 @@
 """The results that a test's client returns: they equal what the test has written, and its frozen form."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from capsize.history.operation import Unordered, Value, freeze, is_object

@@ -1,7 +1,5 @@
 """Makes a node that is away need a snapshot, and finds out afterwards whether it has received one."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable
 from dataclasses import dataclass, replace

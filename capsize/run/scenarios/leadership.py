@@ -5,8 +5,6 @@ and gets one more entry, which the chosen node receives. Then all other voters a
 left needs the chosen node, and that node votes for no other.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Stands in for objects if the workload has none: its own clients send their usual requests for a moment."""
 
-from __future__ import annotations
-
 import threading
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence

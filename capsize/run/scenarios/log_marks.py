@@ -4,8 +4,6 @@ No log format is known. But the bytes of an entry are much the same on all nodes
 and its command, are new. So two nodes that append the entries show what a third one would write for them.
 """
 
-from __future__ import annotations
-
 import base64
 import logging
 import re

@@ -1,7 +1,5 @@
 """How code injects faults, in a scenario or a test. Each is recorded, and probed when it lands and when it heals."""
 
-from __future__ import annotations
-
 import contextlib
 import threading
 import time

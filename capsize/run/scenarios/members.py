@@ -1,7 +1,5 @@
 """Removes members and adds them again, as voters or as learners, with or without waiting for the answer."""
 
-from __future__ import annotations
-
 import contextlib
 import random
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Sees what a node does to its log and its snapshots: in its status, or on capsize's own disk."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from typing import Any

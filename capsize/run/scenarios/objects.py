@@ -1,7 +1,5 @@
 """A group of new objects or keys. Each object gets one request at a time, which keeps its history cheap to check."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import Future

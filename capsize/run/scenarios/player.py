@@ -1,7 +1,5 @@
 """Plays the scenarios of a schedule, one after the other, in a thread of its own."""
 
-from __future__ import annotations
-
 import contextlib
 import logging
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Plays the scripts of a class that need no fault: commands that race with each other, or with a timer."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from random import Random
 

@@ -1,7 +1,5 @@
 """A client for scenarios and tests: each operation is recorded before it is sent, and its outcome before it returns."""
 
-from __future__ import annotations
-
 import threading
 from dataclasses import dataclass
 from typing import Any

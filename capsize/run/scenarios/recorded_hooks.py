@@ -1,7 +1,5 @@
 """The adapter as a scenario or a test gets it: the history records each call of a hook that changes the cluster."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable
 from functools import partial

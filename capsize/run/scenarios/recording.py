@@ -1,7 +1,5 @@
 """Writes scenarios and their steps into the history, with the phases of a fault (docs/reference/history-format.md)."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Generator, Mapping
 from typing import Any

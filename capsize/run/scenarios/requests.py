@@ -1,7 +1,5 @@
 """Where the requests of a session come from: new objects, the fillers of the log, and the random load."""
 
-from __future__ import annotations
-
 import contextlib
 import threading
 from collections.abc import Generator, Sequence

@@ -3,8 +3,6 @@
 docs/reference/scenarios.md lists its public methods. The built-in scenarios use no others.
 """
 
-from __future__ import annotations
-
 import contextlib
 import statistics
 from collections.abc import Callable, Generator, Iterator, Sequence

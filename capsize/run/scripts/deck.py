@@ -1,7 +1,5 @@
 """Chooses the scripts that are played next."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Mapping
 from random import Random

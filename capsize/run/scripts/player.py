@@ -1,7 +1,5 @@
 """Sends the requests of scripts. Each is an ordinary operation of the history."""
 
-from __future__ import annotations
-
 import heapq
 import math
 from collections.abc import Generator, Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Scripts that need no fault: two requests at the same instant, and a request just when a timer is due."""
 
-from __future__ import annotations
-
 import math
 import threading
 from random import Random

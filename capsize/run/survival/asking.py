@@ -1,7 +1,5 @@
 """The clients that ask the idle cluster. `recorded.py` says which of their requests are operations of the history."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """The commands that the idle cluster gets: new ones for used objects, and the old ones again for a clone."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """The order of the steps and of the experiments after them. `checker/survival/` says what the answers prove."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 

@@ -3,8 +3,6 @@
 A local answer may be stale, so it is recorded only once the model explains it, or once it has settled.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 from typing import Any

@@ -1,7 +1,5 @@
 """Asks all nodes in rounds, records what they say, and knows how long a stage lasts."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import asdict, replace
 from typing import Any

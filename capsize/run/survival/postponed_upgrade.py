@@ -1,7 +1,5 @@
 """Leaves most of an upgrade to the idle cluster, if only there its effects can be checked."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from capsize.nemesis.faults.upgrade import Downgrade, Upgrade

@@ -1,7 +1,5 @@
 """The requests to the idle cluster that are operations of the history: commands, first answers and settled ones."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Sequence
 from dataclasses import replace

@@ -4,8 +4,6 @@ Checkers excuse much during a fault, and nothing may be excused here. So these f
 line of the step has their probes.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable, Generator, Mapping, Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """Keep objects busy while their timers run out. A server may put a timer off with each further command."""
 
-from __future__ import annotations
-
 import math
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@ Under load, most deadlines are extended by a fault, an election or a skip. Here 
 leader comes last, because it may bring back the timers that the restart has lost.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 
 from capsize.checker.timers.clock import ROUNDING_NS

@@ -1,7 +1,5 @@
 """Start timers on objects of their own, and query these until the timers have run."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 from functools import cached_property

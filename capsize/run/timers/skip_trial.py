@@ -5,8 +5,6 @@ timers of some runtimes miss a skip, too. Skips would cause false alarms on all 
 excuses only the wrong answers that it explains: after any other wrong answer, the run goes on and reports it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 

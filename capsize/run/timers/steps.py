@@ -1,7 +1,5 @@
 """The steps that a run takes for a class with timers or events."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from capsize.checker.timers.lines import FOLLOWS_SKIPS, LINE, PHASE

@@ -1,7 +1,5 @@
 """Let watchers read until they have every event that the class has emitted, or until a silence is proved."""
 
-from __future__ import annotations
-
 import contextlib
 import threading
 from collections.abc import Mapping

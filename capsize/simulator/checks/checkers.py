@@ -1,7 +1,5 @@
 """Hands a finished run to the checkers. `analysis/checkers.py` lists them, beside those of real runs."""
 
-from __future__ import annotations
-
 from capsize.analysis.checkers import run_checkers
 from capsize.analysis.simulation.evidence import SimulatedEvidence
 from capsize.analysis.simulation.facts import SimulationFacts

@@ -1,7 +1,5 @@
 """Holds a core to its bounds in election timeouts. The first one that it misses ends the run."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from typing import Any

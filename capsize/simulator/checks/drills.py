@@ -4,8 +4,6 @@ Under many faults and a steady load, nearly any delay has an excuse, and the nex
 drill leaves no excuse. Each has a seed of its own, so a hunt can drop the others.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass

@@ -6,8 +6,6 @@ that claims it must then also replace a leader whose disk hangs, or that reaches
 that changes members loses its minority last, when the members are known.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator, Sequence
 from dataclasses import replace
 from typing import Any

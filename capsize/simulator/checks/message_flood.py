@@ -3,8 +3,6 @@
 Such a run would take minutes. So it ends early, and is checked like any other.
 """
 
-from __future__ import annotations
-
 CHECK_INTERVAL_US = 50_000
 USUAL_PER_S = 1_500
 """Messages of one kind per second on one link: some libraries send a heartbeat every millisecond."""

@@ -1,7 +1,5 @@
 """Follows each request until its node replies, also after the client gave up, and knows which ones a core may drop."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from capsize.nemesis.faults.rare import Rare

@@ -1,7 +1,5 @@
 """The promises that hold at every moment, also under faults (docs/reference/driver-protocol.md)."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Collection, Sequence
 from typing import Any

@@ -4,8 +4,6 @@ Under heavy faults a kind may fail every time by chance. So the run asks for suc
 healed and serves. A kind is reported only if it fails then, too.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import Any
 

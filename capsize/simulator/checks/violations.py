@@ -1,7 +1,5 @@
 """A broken rule that a core reports itself, with the step ["violation", name, sentence, advice, messages]."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass

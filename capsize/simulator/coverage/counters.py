@@ -1,7 +1,5 @@
 """Collects the counters that an instrumented driver writes when it exits."""
 
-from __future__ import annotations
-
 import os
 import posixpath
 import re

@@ -1,7 +1,5 @@
 """Reads the counters of a driver that was built with `go build -cover`."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 import shutil

@@ -3,8 +3,6 @@
 LLVM knows no statements, so each line with code counts as one.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections import defaultdict

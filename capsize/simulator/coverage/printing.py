@@ -1,7 +1,5 @@
 """Leaves out code that only prints or panics: a sound library never panics, and its messages decide nothing."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, replace

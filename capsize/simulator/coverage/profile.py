@@ -1,7 +1,5 @@
 """The counters of a source file, in one form for all languages."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Turns counters into the functions and branches that no run reached."""
 
-from __future__ import annotations
-
 import posixpath
 from bisect import bisect_right
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Runs a program of Go or LLVM."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

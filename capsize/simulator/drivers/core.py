@@ -8,8 +8,6 @@ docs/reference/driver-protocol.md describes its events.
 A core in this process implements `exchange` without a program.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import select

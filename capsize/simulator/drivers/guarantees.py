@@ -1,7 +1,5 @@
 """What a core guarantees about time, by its `hello` (docs/reference/driver-protocol.md, "Every request ends")."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace

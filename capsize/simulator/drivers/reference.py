@@ -6,8 +6,6 @@ The setting `quirk` adds behaviour that is unusual and correct.
 Its answers also have `facts`, the whole trace of a node, so all of Raft's invariants are checked.
 """
 
-from __future__ import annotations
-
 import json
 import random
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """The settings that a core declares in `hello`, and how runs sample them."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Collects the trace of a node of the reference Raft as events for the invariant checker."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from functools import cache

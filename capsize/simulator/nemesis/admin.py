@@ -4,8 +4,6 @@ A request has landed when a core replied `ok`; a change of members, to a list th
 removed member never returns: a new node replaces it, and the old one keeps running until all faults are healed.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Injects and heals the faults of a schedule in a simulated run."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Records the faults of a run as events of its history, like those of a real run (docs/reference/history-format.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 

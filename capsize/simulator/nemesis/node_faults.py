@@ -1,7 +1,5 @@
 """What faults do to one simulated node. As on real nodes, a state is undone when its last holder releases it."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from dataclasses import dataclass

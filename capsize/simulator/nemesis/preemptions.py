@@ -1,7 +1,5 @@
 """Preempts goroutines: arms sites in a node, and resumes the goroutine that reached one after the step's duration."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial

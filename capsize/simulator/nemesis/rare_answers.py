@@ -1,7 +1,5 @@
 """Switches the rare answers of a driver on and off. Such a fault lands when the driver reports that it gave one."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any

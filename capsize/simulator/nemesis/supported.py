@@ -1,7 +1,5 @@
 """The faults of the simulator: what each one needs, and its action."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, fields
 from functools import partial

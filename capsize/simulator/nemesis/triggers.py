@@ -3,8 +3,6 @@
 Real runs poll triggers every few milliseconds. The simulator polls them whenever a role or a step changes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from types import SimpleNamespace

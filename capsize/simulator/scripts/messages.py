@@ -1,7 +1,5 @@
 """Routes the messages in the run of a script: drops them, holds them back, and replays them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any, NamedTuple
 

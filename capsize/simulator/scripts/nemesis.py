@@ -1,7 +1,5 @@
 """Injects the chosen fault into the run of a script, and records every point where one could be injected."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any
 

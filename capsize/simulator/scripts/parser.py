@@ -1,7 +1,5 @@
 """The text of a script: what clients, operators and elections do, line by line (docs/reference/scripts.md)."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, replace
 from functools import lru_cache

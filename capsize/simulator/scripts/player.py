@@ -6,8 +6,6 @@ The run makes a decision wherever a fault is possible. So the `decisions` of the
 one fault, and the same `faults` repeat a run exactly.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial

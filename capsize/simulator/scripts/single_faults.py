@@ -4,8 +4,6 @@ A stored trial names its fault by two numbers: the index of a decision in its ru
 fault must be a further alternative at the end of a list; a new decision would change what stored trials mean.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from itertools import chain, zip_longest
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """What a verdict means for a hunt, on any testbed: the names of its anomalies, or why it proves nothing."""
 
-from __future__ import annotations
-
 from capsize.analysis.ignoring import DID_NOT_RECOVER, finding_name
 from capsize.analysis.simulation.health import NEVER
 from capsize.history.health_figures import HealthFigures

@@ -1,7 +1,5 @@
 """The situations that a run on real nodes was in, read from its history."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator, Mapping

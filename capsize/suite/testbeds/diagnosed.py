@@ -1,7 +1,5 @@
 """What is kept of a simulated run whose folder is temporary."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 

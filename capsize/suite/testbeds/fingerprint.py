@@ -1,7 +1,5 @@
 """What a simulated finding was found with. Its trial repeats exactly, so if it passes later, something has changed."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from capsize.run.origin.fingerprint import fingerprint_of_command

@@ -4,8 +4,6 @@ Bugs in votes and log conflicts can escape every run on real nodes, and show wit
 system's adapter builds the library's driver (`System.library`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Any

@@ -1,7 +1,5 @@
 """Real nodes as the testbed of a hunt: how trials are generated, run and checked."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """The runs of scripts: each as it is, and then with each single fault at each decision (docs/reference/scripts.md)."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import chain, islice, zip_longest

@@ -4,8 +4,6 @@ testbed = simulated_testbed("./driver")
 testbed.execute(testbed.generate(7))  ->  TrialResult(valid=False, alarms=("stale-read",), …)
 """
 
-from __future__ import annotations
-
 import atexit
 import json
 import os

@@ -4,8 +4,6 @@ A simulated run repeats exactly, so one try decides. Faults that disturb many me
 of the messages that they disturbed, and that list is shrunk, too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 

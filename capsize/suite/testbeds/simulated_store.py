@@ -1,7 +1,5 @@
 """Writes a simulated run as a folder of the store: history, traces, verdict, and the other files of a report."""
 
-from __future__ import annotations
-
 import shlex
 from dataclasses import replace
 from datetime import UTC, datetime

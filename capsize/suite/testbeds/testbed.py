@@ -1,7 +1,5 @@
 """The interface between a hunt and whatever runs its trials."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Iterator
 from pathlib import Path

@@ -4,8 +4,6 @@ with open_workers("auto", clusters=[config]) as workers:
     workers.submit(task, given).result()  # what task.execute(given) returns
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator, Sequence
 from contextlib import ExitStack, closing, contextmanager
 

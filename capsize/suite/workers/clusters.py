@@ -5,8 +5,6 @@ ports or files. The cost is the load of the whole machine for each running clust
 other programs leave too little for the runs, fewer are started.
 """
 
-from __future__ import annotations
-
 import os
 import threading
 import time
@@ -25,7 +23,7 @@ from capsize.config import RunConfig
 from capsize.errors import in_words
 from capsize.machine import Machine
 from capsize.run.interrupts import EndedEarly
-from capsize.suite.workers.interface import RESULT, Call, InProcess, Task
+from capsize.suite.workers.interface import Call, InProcess, Task
 from capsize.suite.workers.processes import WORKER_BYTES, Processes
 from capsize.suite.workers.shared_resources import UNMEASURED, declared_resource, foreign_resources
 
@@ -117,7 +115,7 @@ class ClusterWorkers:
             return self._number
         return affordable(list(self._samples), self._machine.cores, self._free_bytes, overbook=self._overbook)
 
-    def submit(self, task: Task[Any, RESULT], given: Any) -> Future[RESULT]:
+    def submit[RESULT](self, task: Task[Any, RESULT], given: Any) -> Future[RESULT]:
         """Start a task in another process; until there is room for two, run it now."""
         if not self._is_parallel and self.size > 1:
             self._try_processes(task)
@@ -152,7 +150,7 @@ class ClusterWorkers:
         self._stopped.set()
         self._log(f"workers   one cluster at a time: {reason}")
 
-    def _run_alone(self, task: Task[Any, RESULT], given: Any) -> Future[RESULT]:
+    def _run_alone[RESULT](self, task: Task[Any, RESULT], given: Any) -> Future[RESULT]:
         self._inspections = []
         future = InProcess().submit(task, given)
         if len(self._inspections) >= MIN_SAMPLES and future.exception() is None:

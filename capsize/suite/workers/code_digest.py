@@ -1,7 +1,5 @@
 """A digest of capsize's own code: the same for a clone, a ZIP file and a wheel of one commit."""
 
-from __future__ import annotations
-
 import hashlib
 from functools import cache
 from pathlib import Path

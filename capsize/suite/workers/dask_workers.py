@@ -5,8 +5,6 @@ its task. A worker with another version of capsize, without an engine or with a 
 longer used.
 """
 
-from __future__ import annotations
-
 import contextlib
 import importlib
 import importlib.util
@@ -29,7 +27,7 @@ from capsize.errors import BackendError, CapsizeError, StoreError, UsageError, i
 from capsize.history.store import make_store
 from capsize.run import interrupts
 from capsize.suite.workers.code_digest import digest
-from capsize.suite.workers.interface import RESULT, Task
+from capsize.suite.workers.interface import Task
 from capsize.text.progress_lines import warning
 
 WATCH_S = 1.0
@@ -130,7 +128,7 @@ class DaskWorkers:
     def _usable(self) -> list[str]:
         return [name for name in self._client.scheduler_info(n_workers=-1)["workers"] if name not in self._refused]
 
-    def submit(self, task: Task[Any, RESULT], given: Any) -> Future[RESULT]:
+    def submit[RESULT](self, task: Task[Any, RESULT], given: Any) -> Future[RESULT]:
         """Start a task on any usable worker."""
         future: Future[RESULT] = Future()
         self._send(future, task, given)

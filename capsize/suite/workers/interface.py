@@ -1,7 +1,5 @@
 """What all kinds of workers offer, and the simplest kind: this process."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from concurrent.futures import Future
 from dataclasses import dataclass

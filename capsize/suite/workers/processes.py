@@ -4,8 +4,6 @@
 outlive a killed parent, and they import the user's main program again.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import pickle
@@ -22,7 +20,7 @@ from typing import Any
 from capsize.cluster.backends.run_manifest import run_manifests
 from capsize.errors import BackendError
 from capsize.run.interrupts import EndedEarly
-from capsize.suite.workers.interface import RESULT, Task
+from capsize.suite.workers.interface import Task
 
 WORKER_BYTES = 400_000_000
 """The memory that is reserved for a worker, with its checkers or its driver."""
@@ -95,7 +93,7 @@ class Processes:
         """How many tasks there is room for."""
         return self.limit + self._queued
 
-    def submit(self, task: Task[Any, RESULT], given: Any) -> Future[RESULT]:
+    def submit[RESULT](self, task: Task[Any, RESULT], given: Any) -> Future[RESULT]:
         """Start a task as soon as there is room."""
         future: Future[RESULT] = Future()
         self._waiting.append((future, pickle.dumps((task, given))))

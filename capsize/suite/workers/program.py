@@ -1,7 +1,5 @@
 """The program of a local worker (`processes.py`): it executes one pickled task after the other."""
 
-from __future__ import annotations
-
 import contextlib
 import gc
 import os

@@ -1,7 +1,5 @@
 """Finds what two clusters of a system would share. Side by side they would disturb each other: a false alarm."""
 
-from __future__ import annotations
-
 import os
 import re
 import socket

@@ -4,8 +4,6 @@ Only the time of day is read, because the usual formats differ in little but the
 syslog, and none at all. Seconds since 1970 are read too, as zap and pino write them.
 """
 
-from __future__ import annotations
-
 import re
 from typing import NamedTuple
 

@@ -6,8 +6,6 @@ ahead of a's, messages from b to a a lower bound. The quickest message in each d
 between the bounds. A host that exchanged messages with some hosts only is placed through those.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace

@@ -5,8 +5,6 @@ applied between the call and the answer of its operation, so every such operatio
 Together they fix it within a fraction of the fastest answer.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from itertools import islice
 from typing import Any

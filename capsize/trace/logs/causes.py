@@ -1,7 +1,5 @@
 """Finds the innermost cause in a chain of exceptions. A server often wraps all that stops it in one outer error."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

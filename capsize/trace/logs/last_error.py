@@ -1,7 +1,5 @@
 """Finds the line of a server's log that says why its process ended."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """How severe a line of a server's log is, by the usual formats. It only selects lines to show, never a verdict."""
 
-from __future__ import annotations
-
 import re
 from enum import IntEnum
 

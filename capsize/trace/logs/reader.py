@@ -5,8 +5,6 @@ call but `containing` reads a bounded part of a file, found by bisection, so the
 that cannot be read has no lines.
 """
 
-from __future__ import annotations
-
 import heapq
 import mmap
 import re

@@ -5,8 +5,6 @@ another line are no report. Only UndefinedBehaviorSanitizer prints no stack by d
 own messages.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass

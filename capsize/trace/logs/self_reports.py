@@ -1,7 +1,5 @@
 """Search whole logs for what servers report about their own bugs: sanitizers' reports, panics and exceptions."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import islice
 from typing import NamedTuple

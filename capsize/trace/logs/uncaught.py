@@ -1,7 +1,5 @@
 """Recognise a panic or an uncaught exception that may end only one thread or request, not the whole process."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

@@ -5,8 +5,6 @@ had replaced it." The operations follow, then their order in time, then what the
 operation's number in the history. Times are left out if the history has none.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass

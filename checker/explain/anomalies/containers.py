@@ -4,8 +4,6 @@ A proof keeps a few elements: it leaves out the operations on others, and checks
 few. A set, list or queue without some of its elements is still one, so what is impossible then was impossible before.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Counters: between two moments at which the number is known, it must have moved by the changes made meanwhile."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass

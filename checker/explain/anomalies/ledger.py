@@ -1,7 +1,5 @@
 """One table for a key: for each value, the operations that wrote it, saw it, missed it and took it."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Callable, Hashable, Iterable, Iterator
 from dataclasses import dataclass, field

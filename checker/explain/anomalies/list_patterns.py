@@ -1,7 +1,5 @@
 """Append-only lists, and keys of a map that are appended to: what a read shows, item by item."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Sequence
 from itertools import pairwise

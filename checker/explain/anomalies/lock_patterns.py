@@ -1,7 +1,5 @@
 """Locks: two holders at the same time, releases by a client that held nothing, and tokens that went backwards."""
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A read of a value that had been replaced: which of the operations is wrong, and the argument for it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Parts of sentences: what an operation did ("wrote 18 to key 3"), values, lists of values and numbers of things."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Queues, checked on a few elements: a queue without the others is still a queue."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import pairwise
 from typing import Any

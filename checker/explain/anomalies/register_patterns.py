@@ -1,7 +1,5 @@
 """Registers and maps: values that were read after they were replaced, before they were written, or without a write."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import combinations
 from typing import Any

@@ -1,7 +1,5 @@
 """Sets, checked element by element: an element is a register that is true or false, independent of the others."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 from math import inf
 from typing import Any

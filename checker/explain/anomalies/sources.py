@@ -1,7 +1,5 @@
 """Values that were read although no client had written them: never, not successfully, or not yet."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 

@@ -3,8 +3,6 @@
 An old value came back, two values were there at the same time, or a read saw half of a transaction.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from itertools import combinations

@@ -5,8 +5,6 @@ second read is wrong; if 17 was, the first. So the reads alone prove nothing. Th
 change did what its answer says, and a read may show an old value, but none that was not there yet.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

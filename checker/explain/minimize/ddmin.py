@@ -4,8 +4,6 @@ The checker has no clock, so the budget counts steps: configurations that an eng
 processed. When it runs out, the smallest part found so far counts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any

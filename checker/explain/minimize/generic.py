@@ -15,8 +15,6 @@ Operations may be left out only if "the smaller history is impossible" implies "
 For models that translate into registers, `shrinking` leaves out far more.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Sequence
 from dataclasses import replace

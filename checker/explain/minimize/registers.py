@@ -13,8 +13,6 @@ Each reduction keeps this true: if the smaller history is impossible, so is the 
 Windows grow from the end, so the cost depends on the size of the proof and not on the length of the history.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import dataclass, replace

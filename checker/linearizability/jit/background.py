@@ -3,8 +3,6 @@
 Its argument is a JSON list of jobs, each of the form `[module, function, helpers, argument types]`.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import sys

@@ -9,8 +9,6 @@ their loops after the verdict. Only for histories so long that plain Python woul
 If Numba does not work, plain Python does all the work.
 """
 
-from __future__ import annotations
-
 import atexit
 import json
 import logging

@@ -1,7 +1,5 @@
 """Compile a kernel to machine code with Numba."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from pkgutil import resolve_name
 from types import FunctionType

@@ -10,8 +10,6 @@ processor time and 110 MB, even for a loop of three lines: more than a whole che
 loads here in 0.01 s.
 """
 
-from __future__ import annotations
-
 import ctypes
 import mmap
 import os

@@ -11,7 +11,6 @@ that write. A state is *idle* if the update that led to it was of no use yet; a 
 """
 
 # ruff: noqa: SIM109 (`in` would build a tuple each time)
-from __future__ import annotations
 
 from typing import Any, NamedTuple
 

@@ -1,7 +1,5 @@
 """The loops of `encoding`: select the relevant operations, classify them, and number each (key, value)."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from capsize.checker.linearizability.jit.compiled import Kernel

@@ -21,8 +21,6 @@ A configuration is one row of a flat array: its state; whether it is idle (its l
 of the done operations; a bit set of the covered ones; and the uses of each pending class.
 """
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 from capsize.checker.linearizability.jit.compiled import Kernel

@@ -3,8 +3,6 @@
 Strings are bytes in one buffer, each from `begin` to `finish`; an item is found by a hash of its bytes.
 """
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 from capsize.checker.linearizability.jit.compiled import Kernel

@@ -15,8 +15,6 @@ returned. All keys are checked in one pass. The steps:
    leaves no such moment, another layout might: the key is *undecided*, and another engine checks it.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from capsize.checker.linearizability.jit.compiled import Kernel

@@ -13,8 +13,6 @@ length of the history:
 3. with all choices
 """
 
-from __future__ import annotations
-
 from bisect import insort
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Fast checks for objects: sets, queues and locks whose answers determine the order of all operations, and counters."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Any
 

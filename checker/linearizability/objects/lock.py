@@ -5,8 +5,6 @@ read belongs after the grant whose token it returned. A token that no grant retu
 answer, the smallest token to the first of them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from itertools import pairwise
 

@@ -1,7 +1,5 @@
 """The answers of the engines for objects, and their shared check of groups that must take effect one after another."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 

@@ -16,8 +16,6 @@ and since when; they excuse only what they can have taken.
 A queue that delivers at least once is checked by the second half alone.
 """
 
-from __future__ import annotations
-
 import sys
 from bisect import bisect_right
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence

@@ -5,8 +5,6 @@ elements of the smallest answer, the reads with that answer, the additional elem
 Acknowledged elements that no read shows come last; adds without an answer that no read shows need not have happened.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable, Iterator
 from itertools import pairwise
 

@@ -1,7 +1,5 @@
 """The subset sums of a list of integers."""
 
-from __future__ import annotations
-
 MAX_BITS = 1 << 20
 """Up to this distance between the lowest and the highest sum, one bit stands for each number between them."""
 MAX_SET = 4_096

@@ -5,8 +5,6 @@ the operations of the workloads, through etcd's JSON gateway. Everything after `
 makes more faults or checks possible (docs/reference/hooks.md).
 """
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import json

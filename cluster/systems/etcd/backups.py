@@ -1,7 +1,5 @@
 """Backups of etcd, as `etcdctl snapshot save` takes them and `etcdutl snapshot restore` turns them into members."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json

@@ -1,7 +1,5 @@
 """Published bugs of etcd that capsize finds. The fixed releases are those of etcd's changelogs."""
 
-from __future__ import annotations
-
 from capsize.cluster.known_bugs import KnownBug
 
 ISSUES = "https://github.com/etcd-io/etcd/issues"

@@ -4,8 +4,6 @@
 prove that nothing was written: see `DEFINITE_CODES`.
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 import contextlib

@@ -1,7 +1,5 @@
 """The client of the workload `etcd-expiry`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

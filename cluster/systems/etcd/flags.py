@@ -1,7 +1,5 @@
 """etcd servers that their user configured, by flags or by variables: what capsize reads and changes there."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Requests to etcd's JSON gateway that keep working after a workload has enabled authentication."""
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import threading

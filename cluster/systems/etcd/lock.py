@@ -13,8 +13,6 @@ Half of these clients wait for the lock for longer than a lease lives, and do no
 hangs. etcd must then refuse them the lock. If it grants the lock, `meta["ended"]` is True.
 """
 
-from __future__ import annotations
-
 import contextlib
 import threading
 from collections.abc import Mapping

@@ -4,8 +4,6 @@ Locks, elections and caches rest on them. The monitors only observe when a lease
 `checker/cluster/observations.py` decides whether that was allowed.
 """
 
-from __future__ import annotations
-
 import base64
 import itertools
 import threading

@@ -1,7 +1,5 @@
 """The clients of the workloads `etcd-leases` and `etcd-auth`: a method for each operation of their classes."""
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Callable, Mapping
 from typing import Any

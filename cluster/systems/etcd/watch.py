@@ -4,8 +4,6 @@ The request uses HTTP/1.0, which has no chunks, so each line of the response is 
 progress message: etcd sends it after all changes up to its revision.
 """
 
-from __future__ import annotations
-
 import binascii
 import json
 from collections.abc import Mapping

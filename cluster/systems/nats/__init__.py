@@ -7,8 +7,6 @@ Compare with `etcd`: here the clients must first create what they use (`ensure_s
 clients (`own_client`), and the adapter explains why it cannot change members (`left_out`).
 """
 
-from __future__ import annotations
-
 import contextlib
 import copy
 import json

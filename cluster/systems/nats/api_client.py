@@ -1,7 +1,5 @@
 """What the clients of `nats-streams` and `nats-expiry` share: requests to JetStream's API."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Any

@@ -1,7 +1,5 @@
 """Known bugs of NATS JetStream that capsize finds."""
 
-from __future__ import annotations
-
 from capsize.cluster.known_bugs import KnownBug
 
 HIDES_THE_LEADER = ("network", "pause-process")

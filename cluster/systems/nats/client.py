@@ -5,8 +5,6 @@ number in the stream. A conditional write has a header with the expected revisio
 If no server handles a subject, the server answers 503 at once: the request certainly had no effect.
 """
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import hashlib

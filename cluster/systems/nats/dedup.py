@@ -4,8 +4,6 @@ JetStream must not store them a second time. It remembers an id for the stream's
 only if it still has the message. So only young messages that the stream keeps are repeated.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Mapping

@@ -3,8 +3,6 @@
 A replaced leader still answers queries. The clients drop each answer that is older than one they have had.
 """
 
-from __future__ import annotations
-
 import base64
 from dataclasses import dataclass, field
 from typing import Any

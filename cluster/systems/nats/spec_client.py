@@ -1,7 +1,5 @@
 """The client of the workload `nats-streams`: a method for each operation of its class."""
 
-from __future__ import annotations
-
 import base64
 import json
 from collections.abc import Mapping

@@ -6,8 +6,6 @@ returns after JetStream has confirmed the acknowledgement of the message. JetStr
 every reply has `meta.delivery` for the checker.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import time

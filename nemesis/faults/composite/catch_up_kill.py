@@ -1,7 +1,5 @@
 """The fault that kills nodes while they write the entries that they missed."""
 
-from __future__ import annotations
-
 import random
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Composite faults that hit a minority, and leave the leader alone."""
 
-from __future__ import annotations
-
 from capsize.errors import Declined
 from capsize.nemesis.catching_up import catching_up
 from capsize.nemesis.fault import Plan

@@ -1,7 +1,5 @@
 """Faults that force an election among nodes whose logs are behind."""
 
-from __future__ import annotations
-
 import random
 
 from capsize.nemesis.fault import Plan, Situation, Skip

@@ -1,7 +1,5 @@
 """The decorator that turns a function of `FaultSteps` into a kind of fault."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, fields, replace

@@ -1,7 +1,5 @@
 """Composite faults that hit a leader: it is replaced without noticing, or its leadership transfer fails or is late."""
 
-from __future__ import annotations
-
 from capsize.errors import Declined
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.fault import Plan, Probe

@@ -1,7 +1,5 @@
 """Composite faults that restart nodes again and again, or one after the other."""
 
-from __future__ import annotations
-
 import contextlib
 import math
 import random

@@ -5,8 +5,6 @@ function calls `confirm` once, when the fault is in place. After the function ha
 is still in effect.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Sequence
 
 from capsize.checker.cluster.probe_text import BYPASSED, in_a_sentence

@@ -1,7 +1,5 @@
 """A stored simulated run has all that its verdict depends on."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import sys

@@ -1,7 +1,5 @@
 """Logs with private names and words, each sound and with an anomaly: no step on the way gives the wrong verdict."""
 
-from __future__ import annotations
-
 import json
 import shlex
 import signal

@@ -1,7 +1,5 @@
 """Answers that are lists or objects get the same verdict in each format."""
 
-from __future__ import annotations
-
 import csv
 import json
 import random

@@ -1,7 +1,5 @@
 """Logs as other programs write them, each sound and with an anomaly: both get their verdict, and no answer is lost."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from collections.abc import Callable

@@ -3,8 +3,6 @@
 The files in `field/` were written for these tests, after features of public reports.
 """
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

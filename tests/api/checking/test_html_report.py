@@ -1,7 +1,5 @@
 """`capsize check --report` and `--write`: the HTML report of any history."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

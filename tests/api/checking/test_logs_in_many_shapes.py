@@ -3,8 +3,6 @@
 A user who knows the log adds true options, any subset of them. With all of them the verdict must be the right one.
 """
 
-from __future__ import annotations
-
 import csv
 import io
 import json

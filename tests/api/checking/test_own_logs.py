@@ -1,7 +1,5 @@
 """`capsize check` on logs of people's own clients: the right verdict, or a refusal that names the option to fill in."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from pathlib import Path

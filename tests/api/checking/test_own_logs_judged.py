@@ -1,7 +1,5 @@
 """What could change a verdict is judged, refused or named; what is ordinary is read."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from pathlib import Path

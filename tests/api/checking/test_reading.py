@@ -1,7 +1,5 @@
 """`capsize check --read`, `capsize init --reader`, and what a refusal and a verdict show of a log."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Compressed files, and files that each have one client of a run."""
 
-from __future__ import annotations
-
 import bz2
 import gzip
 import json

@@ -1,7 +1,5 @@
 """`capsize check` on pipes, and with a time limit."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

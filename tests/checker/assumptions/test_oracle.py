@@ -1,7 +1,5 @@
 """Every assumption that is said to fit is compared with a search through all orders."""
 
-from __future__ import annotations
-
 from collections import Counter
 from random import Random
 

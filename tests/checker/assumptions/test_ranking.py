@@ -1,7 +1,5 @@
 """Which fit stands out. Most cases come in pairs that differ in one thing."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

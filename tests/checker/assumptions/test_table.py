@@ -1,7 +1,5 @@
 """Each assumption explains its own kind of history, for each kind of object, and no other."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Explanations of simulated runs, compared with what their state machines did. bench/causes.py does that for 500."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """A node that logs that its own data is wrong accuses itself, unless a fault damaged the data."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A server that ends by itself is accused, with its last words; one that had a reason to end is not."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """What the logs of stopped nodes prove: terms that fall, and logs that do not match where they must."""
 
-from __future__ import annotations
-
 import pytest
 from mentions import mentions_only
 

@@ -1,7 +1,5 @@
 """An acknowledgement that no majority had synced is a broken promise; what may have been synced accuses nobody."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import pytest

@@ -1,7 +1,5 @@
 """What a run must have shown before it may be called valid."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The members that nodes name at the end of a run."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

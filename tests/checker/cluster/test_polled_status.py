@@ -1,7 +1,5 @@
 """What polls prove of terms, leaders and commit indexes, and what they do not."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """A system that has a leader must take back a removed member, unless there is a reason to wait."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from mentions import mentions_only

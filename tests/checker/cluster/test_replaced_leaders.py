@@ -1,7 +1,5 @@
 """A run tests reads from a replaced leader only if a client asked one for what others had changed."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Any
 

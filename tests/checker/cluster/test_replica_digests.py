@@ -1,7 +1,5 @@
 """Replicas that are equally far must be alike, and after all faults are healed none may stay behind."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from types import SimpleNamespace
 from typing import Any, cast

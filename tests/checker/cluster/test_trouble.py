@@ -1,7 +1,5 @@
 """Trouble on capsize's side excuses a stall or a crash of its own time, and nothing else."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

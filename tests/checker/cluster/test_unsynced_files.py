@@ -1,7 +1,5 @@
 """A node that went on before its vote was on disk has broken a promise; a restart or another file accuses nobody."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The anomalies of every model: each recognised in a small history, none in its near miss, and never in a legal one."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """What the sentences of an explanation claim, compared with the history by their words alone."""
 
-from __future__ import annotations
-
 import random
 import re
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The explainer: the smallest proof, a name that claims no more than was seen, and sentences that hold."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 from typing import Any

@@ -1,7 +1,5 @@
 """Messages between nodes show who answered a request that the asked node had passed on."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from mentions import mentions_only

@@ -1,7 +1,5 @@
 """Partial linearizations: orders that the model allows, as long as can be; none where one reaches the end."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

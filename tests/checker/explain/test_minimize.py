@@ -1,7 +1,5 @@
 """A witness for any model: impossible by itself, smaller, and proof of the whole."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """A node is called leader or follower of a term only where its own events, or words, prove it."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from mentions import mentions, mentions_only

@@ -4,8 +4,6 @@ An explanation is an order of all operations that respects their times. Changes 
 or old: then it shows an earlier state. A read may be accused only if no explanation has it right.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Each invariant: a trace it holds in, one it is broken in, one it cannot judge. Sections are of the Raft paper."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 import pytest

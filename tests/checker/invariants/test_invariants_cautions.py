@@ -1,7 +1,5 @@
 """What a Raft may do without being accused, and deviations that only show in how events hang together."""
 
-from __future__ import annotations
-
 import time
 
 import pytest

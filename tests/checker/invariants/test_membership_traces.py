@@ -1,7 +1,5 @@
 """Traces around changes of the members: batches, reads in between, and servers that come back as new ones."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from capsize.checker.invariants import InvariantChecker

@@ -1,7 +1,5 @@
 """A correct Raft is not accused because its traces leave something out, tell it twice, or count in another way."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

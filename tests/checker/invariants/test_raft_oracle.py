@@ -1,7 +1,5 @@
 """Raft's rules against a slow judge written from the paper: on clean traces, and with one fact falsified."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

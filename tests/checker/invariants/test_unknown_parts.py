@@ -1,7 +1,5 @@
 """Raft's rules on traces with something missing, or told twice; each beside the same trace in which it accuses."""
 
-from __future__ import annotations
-
 from capsize.checker.invariants import check_traces
 from capsize.trace.events import TraceEvent
 

@@ -4,8 +4,6 @@ Counter, mutex, fenced lock and transactions, with booleans among the numbers, e
 history is impossible, its witness has to be impossible by the same objects.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from dataclasses import replace

@@ -3,8 +3,6 @@
 The oracle shares nothing with the models: plain Python objects over JSON texts, and every order tried.
 """
 
-from __future__ import annotations
-
 import json
 import random
 from collections.abc import Callable

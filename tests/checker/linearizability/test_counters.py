@@ -1,7 +1,5 @@
 """Counters are judged as every order of their operations says, and many timeouts do not make that slow."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter as Tally
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """The first try: what it calls legal is legal, in both forms of its loop; it is shown wrong when a rule is broken."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """Keys and values that Python takes for one (1 and true, [0] and [false]) are two, whatever they are called."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The frontier engine: examples to judge by eye, all searches against an oracle, and dominance broken on purpose."""
 
-from __future__ import annotations
-
 import random
 import subprocess
 import sys

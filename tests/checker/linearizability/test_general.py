@@ -1,7 +1,5 @@
 """The general engine and Wing-Gong-Lowe on histories drawn by hand, and what each says when it fails."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Compiled loops where Numba has no folder to write to, or does not work: every place gets the same answer."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """`check_linearizable`: which engine judges what, keys apart, budgets, and the shape of the verdict."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

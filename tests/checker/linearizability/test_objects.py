@@ -1,7 +1,5 @@
 """Sets, queues and locks are judged as every order of their operations says, and what is wrong has the right name."""
 
-from __future__ import annotations
-
 import json
 import random
 from collections import Counter

@@ -1,7 +1,5 @@
 """The linear engine for unique values: each rule by an example to judge by eye, and what happens without it."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 

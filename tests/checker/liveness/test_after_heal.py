@@ -1,7 +1,5 @@
 """What was served must be served again. Each case differs from a proved stall in one fact."""
 
-from __future__ import annotations
-
 import pytest
 from service_events import NODES, S, changed, fault, history_of, judged, line, outcome, probes, vitals
 

@@ -1,7 +1,5 @@
 """Gaps in the service during the load. Neighbouring cases differ in one fact."""
 
-from __future__ import annotations
-
 import pytest
 from service_events import CUT, NODES, S, changed, fault, judged, line, outcome, probes, reads, stalled, vitals, writes
 

@@ -1,7 +1,5 @@
 """The limits are read back as the run has fixed them."""
 
-from __future__ import annotations
-
 from service_events import line
 
 from capsize.checker.liveness.limits import STALLED_DISK, Limits

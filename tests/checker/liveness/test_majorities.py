@@ -1,7 +1,5 @@
 """When a majority is known to work, and how long it gets after a fault. Neighbouring cases differ in one fact."""
 
-from __future__ import annotations
-
 import pytest
 from service_events import CUT, ISOLATED, NODES, S, fault, history_of, line, vitals
 

@@ -1,7 +1,5 @@
 """A majority that works must serve; a stall that may have another cause accuses no system."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Which nodes owe service is learnt from what they did, never from the wording of their errors."""
 
-from __future__ import annotations
-
 import itertools
 
 import pytest

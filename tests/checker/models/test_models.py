@@ -1,7 +1,5 @@
 """Each model step by step, how it is found by name or by a history's words, and how it speaks."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The examples of docs/reference/models.md, run in their order as they stand there."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Writes, appends and deletes that answer with the value before them: all engines agree with a plain search."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 from itertools import permutations

@@ -1,7 +1,5 @@
 """What a restore may lose of registers, and what it may not."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import replace
 

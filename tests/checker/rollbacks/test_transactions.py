@@ -1,7 +1,5 @@
 """What a restore may lose of transactions, and what it may not."""
 
-from __future__ import annotations
-
 import pytest
 
 from capsize.checker.transactions import check_transactions, parse_level

@@ -3,8 +3,6 @@
 `python bench/fuzz.py --only transactions --histories 1000000` runs a million.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

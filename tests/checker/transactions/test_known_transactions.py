@@ -1,7 +1,5 @@
 """Histories of others and of their tests, with the levels that they are known to have."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Small histories from the literature and from the tests of other tools, each with the levels that it refutes."""
 
-from __future__ import annotations
-
 import pytest
 from mentions import mentions_only
 

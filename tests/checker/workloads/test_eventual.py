@@ -1,7 +1,5 @@
 """Sets and counters on which nodes agree some day; logs with offsets; ids and echoes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Kafka histories as Maelstrom writes them: with `crash`, and without nodes."""
 
-from __future__ import annotations
-
 import pytest
 
 from capsize.analysis.analyze import analyze_history

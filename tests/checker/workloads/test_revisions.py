@@ -1,7 +1,5 @@
 """An answer may not name an older revision than a client knew before; overlapping requests accuse nobody."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from capsize.checker.workloads.revisions import check_revisions

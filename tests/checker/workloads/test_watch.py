@@ -1,7 +1,5 @@
 """Watches: every change once, whole and in its order; beside a plain definition on random histories."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator, Sequence
 from itertools import product

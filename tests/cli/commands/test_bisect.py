@@ -1,7 +1,5 @@
 """Errors of `capsize bisect`."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """`capsize check` on files, folders and runs: output, error lines and exit codes."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

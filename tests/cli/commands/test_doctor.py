@@ -1,7 +1,5 @@
 """What `capsize doctor` prints, for a given examination."""
 
-from __future__ import annotations
-
 import pytest
 
 from capsize.cli import invoke

@@ -1,7 +1,5 @@
 """`capsize hunt` on the simulator: output, errors and exit codes."""
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

@@ -1,7 +1,5 @@
 """`capsize init`: its files work once the two marked places are filled in, with a client in each language."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """`capsize simulate`: output, schedules, trials and errors."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

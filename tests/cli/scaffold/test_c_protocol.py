@@ -1,7 +1,5 @@
 """protocol.h, which `capsize init --core --lang c` writes: every answer of the protocol can be given in C."""
 
-from __future__ import annotations
-
 import subprocess
 from contextlib import closing
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`capsize init` finds the cluster among the containers of a Compose project."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path

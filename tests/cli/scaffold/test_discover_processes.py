@@ -1,7 +1,5 @@
 """The flags of a node are taken from the servers that run: what is a node's own, and who its peers are."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """`capsize init --core`: each skeleton runs at once, and the examples use the same protocol files."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """What every place does to its nodes, the same orders and the same effects on each: tested on local and on docker."""
 
-from __future__ import annotations
-
 import os
 import signal
 import threading

@@ -1,7 +1,5 @@
 """Which place is chosen, and what is said about it."""
 
-from __future__ import annotations
-
 import json
 import threading
 from collections.abc import Iterator

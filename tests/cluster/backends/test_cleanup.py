@@ -1,7 +1,5 @@
 """After a SIGKILL of the tool nothing of its run is left, whatever was frozen, cut or stopped at that moment."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

@@ -1,7 +1,5 @@
 """What only containers have: networks, the image, and a run without real disks."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from hashlib import sha256

@@ -1,7 +1,5 @@
 """The relay with both of its real ends; the far one is a process here, and the servers listen on loopback."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal

@@ -1,7 +1,5 @@
 """What only nodes on loopback have: ports that must be free, nodes without disks, and no root."""
 
-from __future__ import annotations
-
 import os
 import socket
 from pathlib import Path

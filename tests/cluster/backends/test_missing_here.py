@@ -1,7 +1,5 @@
 """What each place cannot do is told before anything is made, with the reason where it cannot."""
 
-from __future__ import annotations
-
 import json
 import re
 

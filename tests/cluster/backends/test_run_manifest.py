@@ -1,7 +1,5 @@
 """Whose a run is: an owner is known by pid, start, boot and namespace, and only a folder of ours is believed."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

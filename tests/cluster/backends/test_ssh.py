@@ -1,7 +1,5 @@
 """What only hosts reached by ssh have: keys of both sides, users, sudo, and nothing left on the host."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

@@ -1,7 +1,5 @@
 """What ~/.ssh/config says about a host, as ssh itself would read it."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

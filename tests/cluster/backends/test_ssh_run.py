@@ -1,7 +1,5 @@
 """Whole runs on hosts reached by ssh, as they are typed; and what a killed tool and a killed agent leave there."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Images with the files of users' containers can be removed again."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from typing import Any
 

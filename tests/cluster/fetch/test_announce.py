@@ -1,7 +1,5 @@
 """What takes minutes is announced, with the time that it has taken so far."""
 
-from __future__ import annotations
-
 import logging
 import re
 import threading

@@ -1,7 +1,5 @@
 """Whether a program runs on the nodes is read from its header."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Programs out of images that the tests make themselves, and Debian packages by the apt of the node image."""
 
-from __future__ import annotations
-
 import io
 import secrets
 import subprocess

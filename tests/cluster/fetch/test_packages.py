@@ -1,7 +1,5 @@
 """A system's packages by URL or path: from a small HTTP server on this machine, whole or not at all."""
 
-from __future__ import annotations
-
 import hashlib
 import subprocess
 from pathlib import Path

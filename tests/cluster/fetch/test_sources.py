@@ -1,7 +1,5 @@
 """Releases come from their makers first, checked. The makers' hosts are stood in for by a mirror on this machine."""
 
-from __future__ import annotations
-
 import hashlib
 import io
 import logging

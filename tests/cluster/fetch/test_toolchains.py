@@ -1,7 +1,5 @@
 """Programs from Go modules, out of a module proxy that is a folder on this machine."""
 
-from __future__ import annotations
-
 import subprocess
 import zipfile
 from pathlib import Path
@@ -84,7 +82,7 @@ def test_a_module_that_needs_a_newer_go_than_this_machines_is_built_with_a_fetch
 
 @pytest.mark.parametrize(
     ("release", "switches", "is_used"),
-    [("1.19.8", "", False), ("1.22.2", "local", False), ("1.22.2", "auto", True), ("1.26.0", "local", True)],
+    [("1.19.8", "", False), ("1.22.2", "local", False), ("1.22.2", "auto", True), ("1.27.0", "local", True)],
 )
 def test_an_old_go_of_this_machine_is_passed_over(
     fetched_go: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, release: str, switches: str, is_used: bool

@@ -1,7 +1,5 @@
 """An archive from elsewhere lands in its folder or not at all."""
 
-from __future__ import annotations
-
 import io
 import tarfile
 from pathlib import Path

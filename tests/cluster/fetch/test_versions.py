@@ -1,7 +1,5 @@
 """A system is tested in the release that was asked for, or the run is refused in one line."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """`[client] system = "etcd"`: a described server is asked by the clients of a known system."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any, cast
 

@@ -1,7 +1,5 @@
 """Containers that exist are copied, and the copies hurt: nothing is asked of their image."""
 
-from __future__ import annotations
-
 import io
 import json
 import os

@@ -1,7 +1,5 @@
 """Every attribute and hook of `System` can be written in a TOML file, and the attributes survive in a stored run."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import sys

@@ -1,7 +1,5 @@
 """Adapters are validated when they are loaded, and whatever they do is told with the hook and the expectation."""
 
-from __future__ import annotations
-
 import re
 import struct
 import sys

@@ -1,7 +1,5 @@
 """Descriptions with several roles, or with several lists of nodes."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from pathlib import Path

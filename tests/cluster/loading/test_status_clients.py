@@ -1,7 +1,5 @@
 """The clients that ask for the status do not outlive their run, and questions need no program of their own."""
 
-from __future__ import annotations
-
 import sys
 import threading
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """Whose connection it is: asked of the kernel while real processes hold its other end."""
 
-from __future__ import annotations
-
 import os
 import socket
 import subprocess

@@ -1,7 +1,5 @@
 """The proxy alone: two plain sockets with a link between them, and what a cut does to it."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import socket

@@ -1,7 +1,5 @@
 """Each service is as weak as Maelstrom's, and no weaker."""
 
-from __future__ import annotations
-
 import random
 from typing import Any
 

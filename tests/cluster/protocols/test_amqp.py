@@ -1,7 +1,5 @@
 """What AMQP's answers mean: a message is in the queue only when the server has confirmed it."""
 
-from __future__ import annotations
-
 import socket
 import struct
 import threading

@@ -1,7 +1,5 @@
 """A map means one thing: the kv model, the reference Raft's state machine, and the changes made for other stores."""
 
-from __future__ import annotations
-
 import json
 import random
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """What adapters are given to talk to systems: what certainly did nothing is told apart from what is not known."""
 
-from __future__ import annotations
-
 import json
 import socket
 import subprocess

@@ -1,7 +1,5 @@
 """A program that reconnects by itself serves one client after the other, and never gives one the answer of another."""
 
-from __future__ import annotations
-
 import sys
 import threading
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Which code counts as configuring nodes. Routes themselves are tested with the relay."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from typing import Any
 

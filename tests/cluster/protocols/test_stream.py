@@ -1,7 +1,5 @@
 """A connection for adapters: lines, JSON values, frames; bounded, and what it raises is what it means."""
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import threading

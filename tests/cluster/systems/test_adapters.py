@@ -3,8 +3,6 @@
 One cluster of three for each system. Skipped where the server's package can neither be fetched nor was before.
 """
 
-from __future__ import annotations
-
 import itertools
 import re
 import time

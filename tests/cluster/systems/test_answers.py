@@ -1,7 +1,5 @@
 """Each system's own error answers: a write that may have happened is never said to have failed."""
 
-from __future__ import annotations
-
 import json
 import struct
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """A backup of etcd is complete, or an error."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json

@@ -1,7 +1,5 @@
 """The requests of etcd's client: its two ways to read and write, and the options `reads=compared` and `rewrites=on`."""
 
-from __future__ import annotations
-
 import base64
 import json
 from typing import Any

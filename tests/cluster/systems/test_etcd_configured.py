@@ -1,7 +1,5 @@
 """etcd servers that a user configured join a running cluster, whatever way their flags are written."""
 
-from __future__ import annotations
-
 from typing import Any, cast
 
 import pytest

@@ -1,7 +1,5 @@
 """How etcd is started: flags that depend on its release, and one member before the others."""
 
-from __future__ import annotations
-
 import threading
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path

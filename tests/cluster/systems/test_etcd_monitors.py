@@ -1,7 +1,5 @@
 """The lease and the watch that are kept open through each node go on checking, or say that they did not."""
 
-from __future__ import annotations
-
 import base64
 import threading
 from collections.abc import Mapping

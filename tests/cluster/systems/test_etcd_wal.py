@@ -1,7 +1,5 @@
 """The reader of etcd's write-ahead log: on segments written here byte by byte, and on those of real servers."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

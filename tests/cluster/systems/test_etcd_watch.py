@@ -1,7 +1,5 @@
 """etcd's watch, against a recorded order of messages."""
 
-from __future__ import annotations
-
 import base64
 import json
 

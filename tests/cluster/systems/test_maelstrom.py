@@ -1,7 +1,5 @@
 """Programs that speak Maelstrom's protocol: asked through their own messages, and named when they break it."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

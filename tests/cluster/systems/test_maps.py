@@ -3,8 +3,6 @@
 No network: what is tried is the part of each adapter that carries an operation out.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Mapping
 from itertools import islice

@@ -1,7 +1,5 @@
 """When a missing stream is an answer, and when an error; and which stream of several is compared."""
 
-from __future__ import annotations
-
 import base64
 import itertools
 import json

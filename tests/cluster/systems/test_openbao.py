@@ -1,7 +1,5 @@
 """What OpenBao's answers mean, without a server."""
 
-from __future__ import annotations
-
 import json
 from types import SimpleNamespace
 from typing import Any, cast

@@ -1,7 +1,5 @@
 """What ovsdb-server's clients conclude when the server carried out a transaction twice."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from types import SimpleNamespace

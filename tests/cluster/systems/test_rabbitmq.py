@@ -1,7 +1,5 @@
 """What RabbitMQ's releases need: how queues are declared, and the program `erl` that the server starts."""
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Mapping
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The reference Raft's options."""
 
-from __future__ import annotations
-
 import os
 
 import pytest

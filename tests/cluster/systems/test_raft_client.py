@@ -1,7 +1,5 @@
 """The reference Raft's adapter: what its clients do when no answer comes."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

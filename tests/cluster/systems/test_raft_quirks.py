@@ -1,7 +1,5 @@
 """Each quirk of the reference Raft on real nodes: it is valid, and invalid with a liveness mutant."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Rollbacks are recorded as nemesis lines and read back."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

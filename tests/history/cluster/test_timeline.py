@@ -1,7 +1,5 @@
 """What the nemesis lines of a history say about faults, also if they are damaged."""
 
-from __future__ import annotations
-
 from itertools import product
 from typing import Any
 

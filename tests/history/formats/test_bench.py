@@ -1,7 +1,5 @@
 """The text format of the benchmarks: its fields are parsed in arrays, whatever their kind and their separators."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

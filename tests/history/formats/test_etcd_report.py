@@ -1,7 +1,5 @@
 """Reports of etcd's robustness tests: those of a correct store are valid, whatever clients missed; others are not."""
 
-from __future__ import annotations
-
 import json
 import random
 from collections import defaultdict

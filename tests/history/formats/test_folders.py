@@ -1,7 +1,5 @@
 """Which files of a folder are histories: people's own, those of Jepsen's store, and capsize's runs."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

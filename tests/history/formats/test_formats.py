@@ -1,7 +1,5 @@
 """Each foreign format by a small example, recognised, and refused where it is broken."""
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Histories of others whose verdict is known, read and judged by every engine that applies."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -4,8 +4,6 @@ The oracle tries every order. What happened before what it takes from the events
 docs/reference/history-format.md, and from no reader.
 """
 
-from __future__ import annotations
-
 import json
 import random
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Reading whole blocks at once gives what reading event by event gives, in every format, whatever is in the lines."""
 
-from __future__ import annotations
-
 import functools
 import json
 import random

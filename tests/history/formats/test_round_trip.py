@@ -1,7 +1,5 @@
 """Any history, written in our own format and read again, is the same one."""
 
-from __future__ import annotations
-
 import random
 from pathlib import Path
 

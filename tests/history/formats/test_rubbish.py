@@ -1,7 +1,5 @@
 """What is no history costs one error with file and line, whatever is in it and however much of it there is."""
 
-from __future__ import annotations
-
 import json
 import random
 import time

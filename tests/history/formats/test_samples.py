@@ -1,7 +1,5 @@
 """Small files in each form that people have histories in: `samples/` sorts them by the verdict that they must get."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Verdicts of earlier releases have sentences instead of facts, and still get the same root cause."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from capsize.diagnosis.root_cause import find_root_cause, first_sentence

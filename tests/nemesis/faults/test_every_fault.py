@@ -1,7 +1,5 @@
 """Every fault on four running nodes: it lands, it heals, and nothing of it is left on any node."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import threading

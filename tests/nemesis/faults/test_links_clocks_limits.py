@@ -1,7 +1,5 @@
 """Faults of links, clients, clocks, limits and files: what lands, what does not, who may be hit, what is given back."""
 
-from __future__ import annotations
-
 import random
 import re
 import time

@@ -1,7 +1,5 @@
 """What the system answers at the end, when capsize adds removed members again."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable
 from random import Random

@@ -1,7 +1,5 @@
 """Faults of processes, members and exact places of the code, on five running nodes: their effect, and their heal."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

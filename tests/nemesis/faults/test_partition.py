@@ -1,7 +1,5 @@
 """Who hears whom under each shape, and what majority remains."""
 
-from __future__ import annotations
-
 import random
 from itertools import combinations
 from typing import Any

@@ -1,7 +1,5 @@
 """Forced recoveries and restores, on nodes without servers: the operator's steps, and the rollback that is recorded."""
 
-from __future__ import annotations
-
 import itertools
 import threading
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Upgrades land, last, and show in the verdict and the timeline: on a fake cluster, and on the reference Raft."""
 
-from __future__ import annotations
-
 import json
 import random
 from pathlib import Path

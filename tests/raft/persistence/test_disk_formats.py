@@ -1,7 +1,5 @@
 """A node writes one disk format and reads both."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """What is on the disk after crashes: torn tails are cut, damage in the middle is refused, renames are atomic."""
 
-from __future__ import annotations
-
 import os
 
 import pytest

@@ -1,7 +1,5 @@
 """A node refuses a bad configuration with one clear line, and starts with none of it."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

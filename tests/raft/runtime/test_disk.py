@@ -1,7 +1,5 @@
 """The disk's thread writes in order, and nothing behind what failed."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from queue import SimpleQueue
 

@@ -1,7 +1,5 @@
 """Frames: told whole and in order however they arrive, and nothing after what is no frame."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A rough network between servers: messages are lost, doubled, late; never changed, and none when it is calm."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 

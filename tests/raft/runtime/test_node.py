@@ -1,7 +1,5 @@
 """Real processes on loopback: what they acknowledged survives the leader, twice over."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import signal

@@ -1,7 +1,5 @@
 """A forced cluster of one, and a restore, on real files."""
 
-from __future__ import annotations
-
 import json
 import random
 from collections.abc import Sequence

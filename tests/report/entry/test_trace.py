@@ -1,7 +1,5 @@
 """The trace of one entry shows the steps of Raft's log replication, and an overwritten tail."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """In every format, the place that the report names for an operation holds that operation."""
 
-from __future__ import annotations
-
 import html
 import json
 import re

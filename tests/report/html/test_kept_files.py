@@ -1,7 +1,5 @@
 """The page shows the stacks and links the data that a run has kept, and says what is missing."""
 
-from __future__ import annotations
-
 import json
 
 from capsize.report.html.page import render

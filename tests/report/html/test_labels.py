@@ -1,7 +1,5 @@
 """No label of a report is cut, overlaps another, or shows markup: on a laptop and on a phone, folded and unfolded."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """The page without a browser: it always comes, says what is missing, and lets nothing out of its quotes."""
 
-from __future__ import annotations
-
 import html
 import json
 import re

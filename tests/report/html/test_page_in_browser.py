@@ -1,7 +1,5 @@
 """The page in a real Chromium: every control, each verdict, by mouse and by keyboard, narrow and wide."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from pathlib import Path

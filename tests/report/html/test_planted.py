@@ -1,7 +1,5 @@
 """Reports of mutants: the witness is small, nodes and times are right, and the violated invariant is shown."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Whatever breaks, the report comes, escaped, and the verdict is untouched."""
 
-from __future__ import annotations
-
 import json
 import random
 import re

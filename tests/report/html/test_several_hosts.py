@@ -1,7 +1,5 @@
 """A run on several hosts, whose monotonic clocks have nothing to do with each other, tells the story of one clock."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Mutants that reach a client: what the report says is few, impossible by itself, and as the run really was."""
 
-from __future__ import annotations
-
 import gc
 import json
 import re

@@ -1,7 +1,5 @@
 """The served store without a browser: what it lists, and what nobody can make it show."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import os

@@ -1,7 +1,5 @@
 """The page of a hunt: findings first, what never happened as sentences, and nothing of a file taken for markup."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

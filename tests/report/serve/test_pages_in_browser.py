@@ -1,7 +1,5 @@
 """The served store in a real Chromium: search, sort, compare, follow, files; mouse and keyboard, narrow and wide."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import signal

@@ -1,7 +1,5 @@
 """A stall counts only if a client that shares nothing with the earlier ones sees it, too."""
 
-from __future__ import annotations
-
 import sys
 from types import SimpleNamespace
 

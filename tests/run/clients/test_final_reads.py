@@ -1,7 +1,5 @@
 """A node that gives its old clients no final read gets a new, patient one."""
 
-from __future__ import annotations
-
 import itertools
 import sys
 import threading

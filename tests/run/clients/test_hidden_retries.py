@@ -1,7 +1,5 @@
 """A client that repeats a write by itself is noticed at the end of a run."""
 
-from __future__ import annotations
-
 import socket
 import socketserver
 import threading

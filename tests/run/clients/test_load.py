@@ -1,7 +1,5 @@
 """The outcome of an operation (ok, fail or info), and which process continues after it."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import json

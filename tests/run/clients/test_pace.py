@@ -1,7 +1,5 @@
 """Clients stay in step: one that was delayed catches up, but all together only a little."""
 
-from __future__ import annotations
-
 import heapq
 
 import pytest

@@ -1,7 +1,5 @@
 """Commands that are sent again: what the server gets, what the history records, and what the checkers make of it."""
 
-from __future__ import annotations
-
 import contextvars
 import dataclasses
 import itertools

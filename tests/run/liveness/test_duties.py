@@ -1,7 +1,5 @@
 """What a run owes after its last heal, how capsize asks for it, and which refusals are honest."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

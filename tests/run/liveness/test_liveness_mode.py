@@ -1,7 +1,5 @@
 """Liveness mode and the last requests, in whole runs on a cluster in this process."""
 
-from __future__ import annotations
-
 import dataclasses
 import json
 import os

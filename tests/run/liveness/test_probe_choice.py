@@ -1,7 +1,5 @@
 """Stalls of a server without `write`, in whole runs on a cluster in this process."""
 
-from __future__ import annotations
-
 import pytest
 from by_hand import load_lasts_until
 from fake_cluster import FakeClient, FakeSystem, World, cluster_of

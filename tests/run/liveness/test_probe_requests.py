@@ -1,7 +1,5 @@
 """Which request a probe sends, and how the history gets it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from types import SimpleNamespace
 

@@ -1,7 +1,5 @@
 """The measurements that decide whether a stall counts."""
 
-from __future__ import annotations
-
 import logging
 from types import SimpleNamespace
 

@@ -1,7 +1,5 @@
 """`--stop-at-anomaly`: a run ends early at the first anomaly, and only there; the verdict comes from the files."""
 
-from __future__ import annotations
-
 import json
 import re
 import threading

@@ -1,7 +1,5 @@
 """capsize records its own trouble, and does not take a server's words for it."""
 
-from __future__ import annotations
-
 import errno
 import os
 import resource

@@ -1,7 +1,5 @@
 """The poller records changed answers of nodes, and processes that ended by themselves."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Mapping
 from types import SimpleNamespace

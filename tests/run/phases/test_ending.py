@@ -1,7 +1,5 @@
 """The order of the last steps, in whole runs on a cluster in this process. The server logs every request."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from dataclasses import replace

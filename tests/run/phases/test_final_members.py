@@ -1,7 +1,5 @@
 """What is recorded about the members at the end of a run."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 from types import SimpleNamespace

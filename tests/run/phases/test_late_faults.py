@@ -1,7 +1,5 @@
 """A default run waits for the faults of a slow system, and so does its replay."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from unittest.mock import Mock
 

@@ -1,7 +1,5 @@
 """Faults that strike when a node reaches a rare state."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from fake_cluster import FakeSystem

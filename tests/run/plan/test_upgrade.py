@@ -1,7 +1,5 @@
 """`--then` in the plans of runs, campaigns and hunts."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

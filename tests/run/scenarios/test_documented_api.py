@@ -16,7 +16,7 @@ FILES = [file for name in ("builtin", "generated") for file in sorted((FOLDER / 
 PAGE = (ROOT / "docs" / "reference" / "session.md").read_text(encoding="utf-8")
 DOCUMENTED = {name for code in re.findall(r"`(.+?)`", PAGE) for name in re.findall(r"\w+", code)}
 IMPORTABLE = {*testing.__all__, "Node", "Refused", "NodeWatch"}
-OF_PARTS = ("capsize.run.scenarios.generated", "capsize.nemesis.parts")
+OF_PARTS = ("capsize.run.scenarios.builtin", "capsize.run.scenarios.generated", "capsize.nemesis.parts")
 
 
 def receiver(attribute):

@@ -1,7 +1,5 @@
 """What each voter is asked at the end of a default run."""
 
-from __future__ import annotations
-
 import contextlib
 from concurrent.futures import ThreadPoolExecutor
 from random import Random

@@ -1,7 +1,5 @@
 """What counts as evidence of a snapshot or an append, in a node's status and on capsize's own disk."""
 
-from __future__ import annotations
-
 from collections import Counter
 from unittest.mock import MagicMock
 

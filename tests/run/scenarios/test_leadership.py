@@ -1,7 +1,5 @@
 """The step `lead` on real nodes, without a hook."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Each scenario finds a planted bug of its kind, and so does the pytest guide's test of a class."""
 
-from __future__ import annotations
-
 import importlib
 import os
 import subprocess

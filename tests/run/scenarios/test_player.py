@@ -1,7 +1,5 @@
 """Runs that play scenarios, on a cluster in this process: what they record, and what the verdict makes of it."""
 
-from __future__ import annotations
-
 import json
 import textwrap
 import threading

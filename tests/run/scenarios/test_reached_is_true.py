@@ -1,7 +1,5 @@
 """What a scenario says about a node is in that node's own log, on real servers. Those logs are the judge."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

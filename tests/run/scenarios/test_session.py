@@ -1,7 +1,5 @@
 """Users' scenarios on the real reference Raft: members, hooks, failed operations, and sound but odd nodes."""
 
-from __future__ import annotations
-
 import textwrap
 
 import pytest

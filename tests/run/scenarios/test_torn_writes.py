@@ -19,7 +19,7 @@ def fault_that_tore(names):
 
 @pytest.mark.parametrize(
     ("torn", "rounds"),
-    [([("n1", "n3")], 1), ([("n1",), ("n2",)], 2), ([("n1",), ("n1",), ("n1",)], 3), ([(), (), ()], 3)],
+    [([("n1", "n3")], 1), ([("n1",), ("n2",)], 2), ([("n1",)] * 9, 6), ([()] * 9, 6)],
 )
 def test_the_power_fails_until_a_majority_has_had_a_torn_write(torn, rounds):
     session, faults = MagicMock(), map(fault_that_tore, torn)

@@ -1,7 +1,5 @@
 """Figure 8 of the Raft paper on real nodes: partitions and failpoints bring about its steps (a) to (e)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path

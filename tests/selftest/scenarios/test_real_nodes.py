@@ -1,7 +1,5 @@
 """Directed scenarios on real nodes, as far as failpoints reach: what the traces say happened, step by step."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Every directed scenario passes on the clean reference Raft: nothing is out of place, and no checker objects."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Each bound and promise catches a core that breaks it, and passes one that does not."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Each kind of stall is found in a mutant of the reference Raft, and none in the Raft itself."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Nodes that flood each other with messages: the run ends early, and only an endless flood is held against a core."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

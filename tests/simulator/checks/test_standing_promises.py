@@ -1,7 +1,5 @@
 """Each standing promise catches a node that breaks it, and passes one that does not."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Any

@@ -1,7 +1,5 @@
 """Rules that a core reports itself, and what is shown of a core that makes no progress."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from pathlib import Path

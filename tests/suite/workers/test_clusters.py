@@ -1,7 +1,5 @@
 """`--workers auto` starts as many clusters as fit, and one if two would disturb each other."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The digest of the code depends on the modules, and not on how capsize was installed."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from capsize.suite.workers.code_digest import digest_of

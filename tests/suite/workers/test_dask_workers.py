@@ -1,7 +1,5 @@
 """Runs on Dask's workers reach the store whole, whatever becomes of a worker."""
 
-from __future__ import annotations
-
 import os
 import signal
 from collections.abc import Iterator

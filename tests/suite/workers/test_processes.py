@@ -1,7 +1,5 @@
 """Local workers return results and errors, survive a lost process, and end with the command."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

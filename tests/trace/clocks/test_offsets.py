@@ -1,7 +1,5 @@
 """Clocks of several hosts, put on one by what went between them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 import hypothesis.strategies as st

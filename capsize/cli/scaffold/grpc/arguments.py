@@ -1,7 +1,5 @@
 """Propose values for the fields of a request, as keywords of a Spec's decorators."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass

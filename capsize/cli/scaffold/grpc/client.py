@@ -1,7 +1,5 @@
 """Fill in the gRPC client: its methods, its operations on keys, its status, and how it follows a stream."""
 
-from __future__ import annotations
-
 import json
 import re
 

@@ -1,7 +1,5 @@
 """Compile the files of a project's services with protoc. This needs the extra `grpc`."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

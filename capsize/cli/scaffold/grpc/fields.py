@@ -1,7 +1,5 @@
 """Find fields of a message by their usual names, and write the code that fills them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from google.protobuf.descriptor import Descriptor, FieldDescriptor

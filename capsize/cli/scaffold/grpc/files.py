@@ -1,7 +1,5 @@
 """Decide whether a project has a gRPC API for clients, and return the files for it."""
 
-from __future__ import annotations
-
 import importlib.util
 import shlex
 import sys

@@ -1,7 +1,5 @@
 """Find the methods that read, write, delete and compare-and-set a key, and write the client's lines for them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 These are guesses. They only decide which requests the generated files offer.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import TYPE_CHECKING

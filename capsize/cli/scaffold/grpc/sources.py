@@ -4,8 +4,6 @@ A build takes annotations such as google/api/annotations.proto from elsewhere, a
 options change nothing on the wire, so they are removed, and each import is looked up in the project.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """Write a Spec class without bodies for the unary methods of a project's services."""
 
-from __future__ import annotations
-
 import keyword
 from collections import Counter
 from collections.abc import Collection, Sequence

@@ -1,7 +1,5 @@
 """Find the method with which a node says whether it leads."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Choose the server stream that the client follows for `watch`, and the fields that hold its revisions."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The binaries and examples of Cargo packages and workspaces, from `cargo metadata`."""
 
-from __future__ import annotations
-
 import json
 import shlex
 import tomllib

@@ -1,7 +1,5 @@
 """The executables of CMake projects. Their files are only read: to configure one can fail, or start downloads."""
 
-from __future__ import annotations
-
 import fnmatch
 import os
 import re

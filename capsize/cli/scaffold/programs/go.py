@@ -1,7 +1,5 @@
 """The main packages of Go modules, from `go list`."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """The main classes of Maven and Gradle projects. Their files are only read: both tools download before they answer."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

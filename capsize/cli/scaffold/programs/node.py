@@ -1,7 +1,5 @@
 """The Node.js programs of a project, each with the files that it loads."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """A program of the project: how to build and start it, and what its source shows."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass

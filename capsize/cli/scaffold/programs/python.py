@@ -1,7 +1,5 @@
 """The Python programs of a project, each with the modules that it imports."""
 
-from __future__ import annotations
-
 import ast
 import re
 import sys

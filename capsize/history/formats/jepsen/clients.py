@@ -4,8 +4,6 @@ Only `:nemesis` is the nemesis; clients may have names. A file that was written 
 then it has one client. An onlooker is a process that reports `:info` without a call, as the nemesis does.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from capsize.history.assembly.pairing import Events, Pairing

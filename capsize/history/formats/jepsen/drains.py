@@ -4,8 +4,6 @@ A drain dequeues until the queue is empty: `[2 3]` becomes two dequeues, which r
 queue. A dequeue that returns nothing would prove less: a queue that delivers at least once may hold elements back.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import numpy as np

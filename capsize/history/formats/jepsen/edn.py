@@ -3,8 +3,6 @@
 Porcupine's KV histories are the same maps with a `:key`. `events.py` decides what the maps mean.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 

@@ -4,8 +4,6 @@ Jepsen and Knossos have one `:value` for both. For Knossos, the one on the `:ok`
 chosen the written value. capsize separates `value` and `result`.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -4,8 +4,6 @@ Lines with equally many keys are split at their keys all at once; then whole col
 is read once. Every step is verified. `edn_text` reads other lines and blocks, which takes twenty times as long.
 """
 
-from __future__ import annotations
-
 import re
 from functools import lru_cache
 from typing import Any

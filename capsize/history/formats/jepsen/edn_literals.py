@@ -5,8 +5,6 @@ Keywords, symbols, characters and strings with the same letters are equal, and s
 where checkers compare values, and text elsewhere.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from typing import TYPE_CHECKING, Any

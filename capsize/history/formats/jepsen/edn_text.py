@@ -3,8 +3,6 @@
 Only the keys of an operation are read. Other keys, and `:error`, may contain anything that Clojure prints.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Any

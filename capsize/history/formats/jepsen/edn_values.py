@@ -1,7 +1,5 @@
 """Recognise the forms of an operation's `:value`: with a key, with a version, or a transaction."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from typing import Any, TypeGuard
 

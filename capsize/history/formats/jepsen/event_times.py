@@ -1,7 +1,5 @@
 """Read the times of events that are no integers: decimals, numbers in quotes, and dates, as tables may have them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import numpy as np

@@ -5,8 +5,6 @@ shows whether values have the form of `jepsen.independent`, [key value], or of v
 then the file is read again in that form. In Porcupine's KV histories, a read of an absent key returns "".
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from itertools import compress

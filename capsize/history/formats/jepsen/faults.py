@@ -6,8 +6,6 @@ event to the last event of the action that ended it. One end action ends all fau
 begins nor ends a fault is a moment. No probe checked these faults, so they never count as landed.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """Transactions without calls, as in Elle's examples: each line is a whole transaction, and no real time is known."""
 
-from __future__ import annotations
-
 from itertools import count
 
 from capsize.history.assembly.pairing import Events, Pairing

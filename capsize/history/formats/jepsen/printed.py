@@ -9,8 +9,6 @@ Fields are separated by tabs, or by blanks in pasted text. The order of the line
 In the format of 2014, a `:fail` of a cas without an error is an answer: the comparison failed.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from functools import lru_cache

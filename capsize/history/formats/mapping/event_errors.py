@@ -1,7 +1,5 @@
 """Some errors are answers: a read that fails with "key does not exist" has found nothing."""
 
-from __future__ import annotations
-
 from functools import lru_cache
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Name the fields and words of an event as capsize does: `output` is the result; `--field` and `--word` say more."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from functools import lru_cache

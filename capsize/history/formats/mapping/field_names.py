@@ -1,7 +1,5 @@
 """What the name of a field means by the documented table: a part of an operation, and the unit of a time."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable
 from functools import lru_cache

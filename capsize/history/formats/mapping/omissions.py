@@ -1,7 +1,5 @@
 """What a reader left out of a history although it may change the verdict. Each kind becomes one note."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from dataclasses import dataclass, field

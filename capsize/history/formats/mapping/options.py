@@ -1,7 +1,5 @@
 """Read `--field result=output.value`, which gives the path of a part, and `--word ACK=ok`, the meaning of a word."""
 
-from __future__ import annotations
-
 import base64
 import json
 import re

@@ -1,7 +1,5 @@
 """Read a log as plain records, without a meaning: rows of a table, JSON values, EDN maps or lines of text."""
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Callable, Iterator, Sequence

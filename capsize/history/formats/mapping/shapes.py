@@ -3,8 +3,6 @@
 Then no read can be right, whatever the system did. The refusal shows one of each and the option to fill in.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterator, Sequence, Set

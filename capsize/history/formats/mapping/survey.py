@@ -3,8 +3,6 @@
 Nothing here looks at values to find out what a field means.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from itertools import islice
@@ -129,7 +127,9 @@ def _fields(table: LogTable, layout: Layout, chosen: Chosen) -> Iterator[SeenFie
         field_path.path: part for part, field_paths in chosen.fields.items() for field_path in field_paths
     }
     parts: dict[str, Part] = {name: part for part, name in layout.names.items() if part not in chosen.fields}
-    parts |= {name: part for part, name in layout.further} | named
+    for further_part, name in layout.further:
+        parts[name] = further_part
+    parts |= named
     for name, cells in table.columns.items():
         for path, items in _flat(name, cells[filled(cells)].tolist(), named):
             part: Part | None = parts.get(path) or ("ignore" if chosen.ignores(path) else parts.get(name))

@@ -1,7 +1,5 @@
 """The fields of a log that capsize did not read: the verdict names them, and the report shows them."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import islice

@@ -4,8 +4,6 @@ docs/reference/log-format.md shows these tables, and a test compares both. Anyth
 or `--word` settles it. Names and words are compared in lower case, without blanks, `_`, `-` and other signs.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any, Literal
 

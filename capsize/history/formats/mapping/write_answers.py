@@ -6,8 +6,6 @@ also fill it, with null or false, for operations that have no such answer. The r
 `history.previous`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any

@@ -1,7 +1,5 @@
 """Give the arguments and answers of a table's operations their types, and refuse those with two meanings."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

@@ -4,8 +4,6 @@ Dates may be *packed*: an array of bytes of one width, which takes a third of th
 A million rows are quick because Python code runs once for each different cell, and numpy does the rest.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import suppress

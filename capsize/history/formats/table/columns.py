@@ -1,7 +1,5 @@
 """Read a table of any kind into named columns: JSON objects, or text with separators."""
 
-from __future__ import annotations
-
 import re
 from array import array
 from collections.abc import Iterable, Iterator, Mapping, Sequence

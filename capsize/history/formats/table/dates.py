@@ -3,8 +3,6 @@
 The times are computed from the digits. numpy's own parser is slower, and crashes on a wrong date in a long array.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from datetime import date, datetime, timedelta

@@ -1,7 +1,5 @@
 """Read text with separators as spreadsheets and loggers save it, in blocks of columns."""
 
-from __future__ import annotations
-
 import csv
 import io
 import re

@@ -1,7 +1,5 @@
 """Find out which column of a table has which part of the operations: by its name, or by `--field`."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """The operation of each row of a table."""
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import Any
 

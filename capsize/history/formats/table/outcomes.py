@@ -3,8 +3,6 @@
 `vocabulary.py` has the words for that, and `--word` adds the user's. A word that a client also wrote is a value.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from typing import Any

@@ -1,7 +1,5 @@
 """Join the lines of a table that has two for each operation, its call and its answer."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Assign the operations of a table to processes. A process runs one at a time, and ends at an unknown outcome."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from typing import Any

@@ -3,8 +3,6 @@
 `vocabulary.py` has the names of the columns. The rows may be in any order, because the times order them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace

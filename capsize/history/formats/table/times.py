@@ -4,8 +4,6 @@ Rounding keeps the order, because all times are rounded alike: different times m
 anomaly but never invent one.
 """
 
-from __future__ import annotations
-
 import math
 import re
 import sys

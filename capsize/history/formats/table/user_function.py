@@ -1,7 +1,5 @@
 """Read a log through the user's function, which converts each record (`capsize.history.logs`)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path

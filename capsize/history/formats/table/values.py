@@ -3,8 +3,6 @@
 Arguments and answers are compared with each other, so they are decided together.
 """
 
-from __future__ import annotations
-
 import ast
 import json
 import re

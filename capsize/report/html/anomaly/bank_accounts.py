@@ -1,7 +1,5 @@
 """A bank's accounts before, in and after a read with a wrong total, and the transfer of which it saw one half."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The difference itself as a table: two lists side by side, a missing element, what transactions saw."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 A drawing that fails becomes a note; the rest of the report is written.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field

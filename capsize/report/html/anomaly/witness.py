@@ -3,8 +3,6 @@
 `#93` links to that operation, and so does the exact time of its call or answer. Any other time links to the timeline.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field

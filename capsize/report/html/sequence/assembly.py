@@ -1,7 +1,5 @@
 """Make a diagram of ranked marks: keep the steps that matter most, join messages, add outages and what nodes knew."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from itertools import count, pairwise

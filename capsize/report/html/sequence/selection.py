@@ -4,8 +4,6 @@ For an anomaly that clients saw: its requests, the way of their log entries, ele
 For a violated invariant: its events, their causes, and what concerns the same entries, read or election.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any

@@ -1,7 +1,5 @@
 """The data with which the page steps through a diagram (`templates/steps.js`): a sentence and every node's state."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Hashable, Mapping
 from typing import Any

@@ -1,7 +1,5 @@
 """The rows of a sequence diagram. A step is what one node did at one instant, or a change of the outages."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from itertools import groupby

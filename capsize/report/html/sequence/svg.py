@@ -3,8 +3,6 @@
 The drawing is as wide as its page: x is in percent between the margins, y in pixels. The page's CSS has the colours.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from html import escape
 from itertools import accumulate, groupby

@@ -1,7 +1,5 @@
 """The words of the first screen: the verdict, the facts of the run, the headline, and the lines under the drawing."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 

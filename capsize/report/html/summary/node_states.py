@@ -1,7 +1,5 @@
 """The state of a node at one time: its role and term, and whether it was down, paused or cut off."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ Time runs downwards in a CSS grid, so the browser gives every label the room tha
 for a downtime since the row before, for the states that have changed, and for the row itself.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 

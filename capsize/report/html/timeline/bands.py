@@ -3,8 +3,6 @@
 A simulated run disturbs each kind of message by a fault of its own, mostly for the whole load.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

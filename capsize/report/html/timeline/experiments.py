@@ -1,7 +1,5 @@
 """The experiments of liveness mode: capsize suspected a stall, held the faults, and tried requests of its own."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from capsize.checker.liveness.requests import READ_PROBE, WRITE_PROBE

@@ -5,8 +5,6 @@ heal to the first ok answer of a write called after it, for all clients and for 
 and writes are counted apart, because a cluster that commits nothing may still answer reads.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """The table of a run's Raft groups: which of them got writes, had elections, and were aimed at by faults."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import groupby

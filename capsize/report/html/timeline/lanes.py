@@ -4,8 +4,6 @@ A few clients that stay on their nodes get a lane each. Otherwise operations sha
 that it was sent to, in the first lane that is free.
 """
 
-from __future__ import annotations
-
 from bisect import bisect
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass

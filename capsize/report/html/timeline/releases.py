@@ -1,7 +1,5 @@
 """What each node runs over time, in a run with `--then`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from itertools import pairwise
 from typing import Any

@@ -1,7 +1,5 @@
 """What `timeline.html.j2` shows beside the script's drawings: whether there are plots, and the table of faults."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The scenarios that are written out. Like a user's, they use only the documented methods of the session."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from functools import partial
 

@@ -1,7 +1,5 @@
 """The scenario that kills a node between two file operations of its own snapshot."""
 
-from __future__ import annotations
-
 from capsize.run.scenarios.session import Session
 
 LATE_S = 2.0

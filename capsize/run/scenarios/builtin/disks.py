@@ -1,7 +1,5 @@
 """Scenarios in which a single write or fsync fails, and the disk works again afterwards."""
 
-from __future__ import annotations
-
 import contextlib
 
 from capsize.run.scenarios.session import Session

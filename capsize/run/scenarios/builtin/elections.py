@@ -3,8 +3,6 @@
 Most only arrange the election, and wait for its winner. If there is none, the liveness check judges the stall.
 """
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 from collections.abc import Generator

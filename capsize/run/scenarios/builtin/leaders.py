@@ -1,7 +1,5 @@
 """Scenarios about what leaders answer when they are new, replaced, or lead a second time."""
 
-from __future__ import annotations
-
 import contextlib
 from concurrent.futures import Future
 from functools import partial

@@ -1,7 +1,5 @@
 """Scenarios about what a leader counts as a majority, and about the commit index that it passes on."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Generator
 

@@ -1,7 +1,5 @@
 """Scenarios in which the members change. Most of them need a change that is logged, but not committed."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Generator
 

@@ -1,7 +1,5 @@
 """The scenario without any fault."""
 
-from __future__ import annotations
-
 from capsize.run.scenarios.session import Session
 
 LOAD_S = 1.0

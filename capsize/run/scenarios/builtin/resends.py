@@ -1,7 +1,5 @@
 """The scenario for servers that recognise request ids."""
 
-from __future__ import annotations
-
 from capsize.run.scenarios.builtin.leaders import REPLICATION_S
 from capsize.run.scenarios.session import Session
 

@@ -1,7 +1,5 @@
 """Scenarios in which nodes must rebuild their state from their disks."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Generator
 from functools import partial

@@ -1,7 +1,5 @@
 """Scenarios in which a snapshot is hard to deliver."""
 
-from __future__ import annotations
-
 import contextlib
 
 from capsize.run.scenarios.session import Session

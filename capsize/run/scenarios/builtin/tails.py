@@ -1,7 +1,5 @@
 """Scenarios in which entries that never committed are overwritten."""
 
-from __future__ import annotations
-
 import contextlib
 
 from capsize.cluster.node import Node

@@ -3,8 +3,6 @@
 A leader first gets commands that it cannot finish. Their clients go on waiting.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable, Generator, Mapping
 from contextlib import AbstractContextManager

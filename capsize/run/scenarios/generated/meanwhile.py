@@ -1,7 +1,5 @@
 """The parts `meanwhile` and `size`: what the others do while the node is away."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from capsize.errors import Refused

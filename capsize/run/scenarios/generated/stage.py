@@ -1,7 +1,5 @@
 """What the parts of a generated scenario share while it is played once."""
 
-from __future__ import annotations
-
 from concurrent.futures import Future
 from dataclasses import dataclass, field
 from typing import Any

@@ -4,8 +4,6 @@ A return with a crash or a failed operation is played once for each point that a
 its own objects, which are read before the next one.
 """
 
-from __future__ import annotations
-
 import contextlib
 from functools import partial
 

@@ -1,7 +1,5 @@
 """The part `then`: how the cluster depends on the node after its return. Any other step might repair the node first."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from capsize.cluster.node import Node

@@ -1,7 +1,5 @@
 """The part `who`: which node goes away."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from capsize.cluster.node import Node

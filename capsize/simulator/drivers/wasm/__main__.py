@@ -1,7 +1,5 @@
 """The driver around a compiled module: `python -m capsize.simulator.drivers.wasm MODULE` speaks the protocol."""
 
-from __future__ import annotations
-
 import sys
 import threading
 import time

@@ -1,7 +1,5 @@
 """Reads and writes the parts of WebAssembly that the host changes. A damaged module raises IndexError."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 HEADER_BYTES = 8

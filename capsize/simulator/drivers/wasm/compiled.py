@@ -1,7 +1,5 @@
 """Check a driver in WebAssembly and compile it to machine code. That takes seconds, so the cache keeps the result."""
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import os

@@ -4,8 +4,6 @@ So a library's own storage code meets torn writes and lost names. An fsync stops
 the module has one thread. There are no links, owners or times.
 """
 
-from __future__ import annotations
-
 import ctypes
 import posixpath
 import struct

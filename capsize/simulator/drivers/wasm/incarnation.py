@@ -3,14 +3,12 @@
 An event is written into the instance's memory, and `step` of the package `live` executes it.
 """
 
-from __future__ import annotations
-
 import ctypes
 import re
 import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 
 import orjson
 import wasmtime
@@ -101,7 +99,7 @@ class Incarnation:
         self._lines: Any = [0] * 5
         """`lines` of `live`: address and size of the event, address and size of the answer, steps so far."""
         self._size = ffi.wasmtime_val_t(kind=ffi.WASMTIME_I32)
-        self._trap: Any = ctypes.POINTER(ffi.wasm_trap_t)()
+        self._trap: Any = ctypes.POINTER(cast("type[ctypes.Structure]", ffi.wasm_trap_t))()
         context, step = store._context(), self._exports["step"]._func  # pyright: ignore[reportPrivateUsage]
         self._step = context, step, self._size, 1, None, 0, ctypes.byref(self._trap)
 

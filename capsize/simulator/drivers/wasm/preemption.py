@@ -8,8 +8,6 @@ the goroutine continues with the operation, as it does after its stack has grown
 The driver (the packages `main` and `live`) and Go's standard library get no sites.
 """
 
-from __future__ import annotations
-
 import re
 import zlib
 from itertools import count

@@ -4,8 +4,6 @@ After `signal.Notify`, Go's runtime waits for a signal without ever sleeping (`n
 virtual time could not pass. No signal comes there anyway. So the two functions that wait return at once instead.
 """
 
-from __future__ import annotations
-
 from capsize.simulator.drivers.wasm.binary import END, NO_LOCALS, RETURN, GoModule
 
 WAITING = frozenset({b"os_signal.loop", b"os_signal.signalWaitUntilIdle"})

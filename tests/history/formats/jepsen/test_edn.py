@@ -1,7 +1,5 @@
 """Small histories as Jepsen's users have them, each with its verdict: read in bulk and line by line alike."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

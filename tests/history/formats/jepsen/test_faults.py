@@ -1,7 +1,5 @@
 """What a foreign nemesis did, told in our words: what was paired, what stayed a moment, and on which nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Small histories as Jepsen's tests record them, one operation an item, judged as `capsize check` does."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The quick ways to read a table's rows, numbers, texts and dates give what the general ways give."""
 
-from __future__ import annotations
-
 import json
 from contextlib import suppress
 from pathlib import Path

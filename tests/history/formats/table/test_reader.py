@@ -1,7 +1,5 @@
 """Operations on one line each, as JSON or as a table: the same verdict as `history.jsonl`, or a refusal."""
 
-from __future__ import annotations
-
 import csv
 import io
 import json

@@ -1,7 +1,5 @@
 """A hand-over: nodes that missed writes are connected again only when those die that had them."""
 
-from __future__ import annotations
-
 import copy
 import json
 import random

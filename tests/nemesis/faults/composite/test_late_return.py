@@ -1,7 +1,5 @@
 """Followers that were cut off return when one of them has tried to become leader, not before."""
 
-from __future__ import annotations
-
 import random
 from types import SimpleNamespace
 from typing import Any

@@ -1,7 +1,5 @@
 """Restarted followers lead one after the other, each as soon as it has caught up."""
 
-from __future__ import annotations
-
 import random
 from types import SimpleNamespace
 from typing import Any

@@ -1,7 +1,5 @@
 """Faults that aim at one moment of a leader: deposed without knowing it, a lost reply, a transfer that fails."""
 
-from __future__ import annotations
-
 import random
 from types import SimpleNamespace
 

@@ -1,7 +1,5 @@
 """Repeated kills aim at a snapshot under way, and at a node that has just applied what it missed."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Nodes die right after they have compacted; if the system takes no snapshot, they stay alive."""
 
-from __future__ import annotations
-
 import random
 from types import SimpleNamespace
 from typing import Any

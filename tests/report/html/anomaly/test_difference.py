@@ -1,7 +1,5 @@
 """Reports of histories show the difference itself: lists, sets, transactions, a bank's accounts."""
 
-from __future__ import annotations
-
 import html
 import json
 import re

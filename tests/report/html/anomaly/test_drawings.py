@@ -1,7 +1,5 @@
 """What is drawn of an anomaly: how far its operations can be ordered."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import random

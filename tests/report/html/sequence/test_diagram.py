@@ -1,7 +1,5 @@
 """The diagram of messages, from small traces: its rows, arrows, walls, and what it says that each node knew."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The diagram of messages in a browser: stepping through it, in light and dark, on a phone and in print."""
 
-from __future__ import annotations
-
 import base64
 import json
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The first screen: it opens with the finding, and shows the summary that the terminal has."""
 
-from __future__ import annotations
-
 import html
 import json
 import re

@@ -1,7 +1,5 @@
 """The lanes and the table of faults for real nodes, which have polls and probes instead of traces."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable

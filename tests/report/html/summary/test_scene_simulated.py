@@ -1,7 +1,5 @@
 """The lanes and rows of simulated runs: what a reader sees is compared with what the simulator recorded."""
 
-from __future__ import annotations
-
 import html
 import re
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The timeline in a real Chromium: its one axis, faults, orders, imported files, paper and phones."""
 
-from __future__ import annotations
-
 import re
 import zlib
 from collections.abc import Callable
