@@ -16,7 +16,7 @@ ROOT = Path(__file__).resolve().parents[1]
 RECORDS = """#!/bin/sh
 line="$(basename "$0") $*"
 echo "$line" >>"$CALLS"
-case "$line" in *"$FAILS"*) exit 3;; esac
+case "$line;" in *"$FAILS"*) exit 3;; esac
 """
 WORK = {
     "lint": ["make docs lint", "make --keep-going lint-ruff lint-imports", "actionlint"],
@@ -87,7 +87,7 @@ def test_a_stage_does_only_its_own_work_and_prepares_what_it_needs(ci, stages):
     ("stage", "fails"),
     [
         ("lint", "docs lint"),
-        ("fast", "directory test"),
+        ("fast", "directory test;"),
         ("promises", "directory promises"),
         ("engines", "run current"),
         ("images", "test-slow JOBS=1 ARGS=tests/cluster/containers/test_real"),

@@ -173,6 +173,7 @@ def imitate(python: str) -> None:
     platform.system = lambda: "Darwin" if is_capsize(sys._getframe(1).f_globals) else "Linux"
     sys.executable = python
     sys.__class__ = DarwinSys
+    del vars(sys)["platform"]  # code that has run a few times would read it there, past the property
     sys.addaudithook(audit)
 
 
