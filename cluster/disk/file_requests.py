@@ -38,6 +38,7 @@ class FileRequests:
         self.refused: dict[str, float] = {}
         """The calls that this disk refused although ext4 serves them, each with the monotonic time of its first use."""
         attributes = AttributeRequests(volume)
+        self.names_valid_s = fuse.VALID_S
         self.answers: dict[int, Callable[[Inode, memoryview, int, int], bytes]] = {
             fuse.LOOKUP: self.lookup,
             fuse.GETATTR: self.getattr,
@@ -112,7 +113,7 @@ class FileRequests:
 
     def entry(self, inode: Inode) -> bytes:
         inode.lookups += 1
-        return fuse.ENTRY.pack(inode.number, 0, fuse.VALID_S, fuse.VALID_S, 0, 0) + self.attr(inode)
+        return fuse.ENTRY.pack(inode.number, 0, self.names_valid_s, fuse.VALID_S, 0, 0) + self.attr(inode)
 
     def lookup(self, inode: Inode, body: memoryview, uid: int, gid: int) -> bytes:
         return self.entry(self.volume.find(inode, names_in(body)[0]))

@@ -195,6 +195,19 @@ def test_a_failed_rename_may_take_effect(node, operation, name):
     assert node.read(name) == RECORD
 
 
+def test_after_a_failed_rename_that_took_effect_both_names_have_their_new_meaning(node):
+    node.write("state", b"earlier")
+    node.write("state.tmp", b"later")
+    program = """import errno, os
+try: os.rename("state.tmp", "state")
+except OSError as error: assert error.errno == errno.EIO
+else: exit(1)
+open("state.tmp", "w").close()
+with open("state", "a") as file: file.write(" still"); file.flush(); os.fsync(file.fileno())"""
+    fails_once(node, "after rename state.tmp", program)
+    assert node.read("state") == b"later still"
+
+
 @pytest.mark.parametrize("name", ["fail-fsync", "dead-disk"])
 def test_a_fault_that_loses_unsynced_data_is_as_unfair_as_a_power_loss(name):
     assert explain_unfair(FAULTS[name](), SimpleNamespace(unfair={"power": "it does not sync"}))
