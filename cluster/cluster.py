@@ -542,8 +542,7 @@ class Cluster:
 
     def _end_of_log(self, node: Node) -> str:
         try:
-            log = f"{node.log_dir}/{self.command(node).log}"
-            return masked(node.run(["tail", "-c", str(LOG_END), log]).out, Reach.PROSE)
+            return masked(node.end_of_output(LOG_END), Reach.PROSE)
         except CapsizeError, OSError:
             return ""
 

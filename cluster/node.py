@@ -242,6 +242,10 @@ class Node:
         """Return the state of the system's main process."""
         return self.agent.process.probe()
 
+    def end_of_output(self, max_bytes: int) -> str:
+        """Return the end of what the system has printed since its last start."""
+        return self.agent.process.end_of_output(max_bytes)
+
     def kill(self, *, wait_s: float = 5.0, between: tuple[int, int] | None = None) -> bool:
         """Kill the system's processes; return whether they are gone within `wait_s`.
 

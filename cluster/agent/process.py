@@ -54,6 +54,7 @@ class Process:
         self.strangers: dict[int, int] = {}
         """Processes that are older than the system and no part of it, with their inodes. They never will be one."""
         self.log = ""
+        self._log_start = 0
         self._adopts = False
         self._first_start: int | None = None
         """The start time of the first main process. No older orphan belongs to the system."""
@@ -202,6 +203,7 @@ class Process:
             raise RequestError(f"cannot start {argv[0]}: {problem}")
         os.makedirs(os.path.dirname(log), exist_ok=True)
         with self._lock, open(log, "ab") as out:
+            self._log_start = out.tell()
             try:
                 child = subprocess.Popen(
                     argv,
@@ -219,6 +221,15 @@ class Process:
             self._write_record(child.pid)
             self.log, self._may_detach = log, self._adopts
         return child.pid
+
+    @request(repeatable=True)
+    def end_of_output(self, max_bytes: int) -> str:
+        """Return the end of what the latest process has printed. An error of an earlier one is not its error."""
+        with contextlib.suppress(OSError), open(self.log, "rb") as log:
+            size = os.fstat(log.fileno()).st_size
+            log.seek(max(size - max_bytes, self._log_start if self._log_start <= size else 0))
+            return log.read().decode(errors="replace")
+        return ""
 
     def _write_record(self, pid: int) -> None:
         stat = stat_of(pid)

@@ -133,6 +133,14 @@ class EndsWithANote(Appender):
         return Command(("sh", "-c", "trap 'echo the end; exit' TERM; echo begun; while :; do sleep 0.01; done"))
 
 
+def test_the_error_of_an_earlier_process_does_not_explain_the_end_of_a_later_one(backend: LocalBackend) -> None:
+    cluster, node = Cluster(EndsWithANote(), backend, backend.nodes), backend.nodes[0]
+    for line in ("panic: disk error", "the state is unreadable"):
+        node.start(Command(("echo", line)))
+        assert wait_until(lambda: not node.process().alive, 20)
+        assert cluster.crash_output(node) == line
+
+
 @pytest.mark.parametrize("grace_s", [60.0, 0.0])
 def test_servers_may_finish_their_logs_unless_these_are_always_complete(
     backend: LocalBackend, grace_s: float, monkeypatch: pytest.MonkeyPatch

@@ -277,6 +277,9 @@ class FakeNode:
     def run(self, argv: Sequence[str], *, timeout_s: float = 30.0) -> Completed:
         return Completed(0, "ready\nBUG: revision 4286 not locked\n", "")
 
+    def end_of_output(self, max_bytes):
+        return self.run([]).out
+
     def note_ready(self):
         pass
 
