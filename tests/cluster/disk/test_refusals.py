@@ -77,7 +77,7 @@ def test_each_kind_of_refused_call_is_recorded_once(node):
     assert list(node.disk.refused_calls()) == calls
     lines = map(json.loads, (node.log.parent / "disk.jsonl").read_text().splitlines())
     assert [each["refused"] for each in lines if "refused" in each] == calls
-    node.agent.start(["true"], {}, None, "node.log")
+    node.start(["true"])
     assert node.disk.refused_calls() == {}
 
 
