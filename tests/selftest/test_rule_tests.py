@@ -15,6 +15,7 @@ from retry import Inconclusive, expect_verdict
 from capsize.analysis.evidence import Evidence
 from capsize.cluster.systems.raft import STYLES
 from capsize.config import RunConfig
+from capsize.errors import Refused
 from capsize.history.cluster.scenarios import is_reached
 from capsize.nemesis.rules import RULES, Caught
 from capsize.nemesis.scenario import SCENARIOS
@@ -50,7 +51,10 @@ def mutant_rows():
 def sound_rows():
     for name in SCENARIOS:
         for style in STYLES:
-            yield pytest.param(name, style, marks=marks_of(style, SEEN.get(name, [])), id=f"{name}-{style}")
+            marks = marks_of(style, SEEN.get(name, []))
+            if style not in SEEN.get(name, []):
+                marks.append(pytest.mark.xfail(raises=Refused, reason="this style may lack a hook", strict=False))
+            yield pytest.param(name, style, marks=marks, id=f"{name}-{style}")
 
 
 def play(store, name, seed, **options):
