@@ -40,6 +40,7 @@ SOUND = {
     "raft-boltdb": (
         f"--system={PLANTED.parents[1] / 'examples/servers/hashicorp-raft/hashicorp-raft.toml'}",
         "--opt=reads=barrier",
+        "--skip-faults=remove-member",  # the library can lose its leader for good in a change of members
     ),
 }
 """Servers without a planted bug, with the options of their hunts."""

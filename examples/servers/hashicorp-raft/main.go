@@ -150,11 +150,14 @@ func (s *Server) answer(asked Request) Answer {
 		result = map[string]any{
 			"role": strings.ToLower(s.raft.State().String()), "term": s.raft.CurrentTerm(), "leader": leader,
 			"commit_index": s.raft.CommitIndex(), "applied_index": s.raft.AppliedIndex(), "last_index": s.raft.LastIndex(),
+			"members": s.voters(),
 		}
-	case "transfer":
-		var heir string
-		if err = json.Unmarshal(asked.Value, &heir); err == nil {
-			err = s.raft.LeadershipTransferToServer(raft.ServerID(heir), raft.ServerAddress(heir)).Error()
+	case "members":
+		result = s.voters()
+	case "transfer", "add_member", "remove_member":
+		var member string
+		if err = json.Unmarshal(asked.Value, &member); err == nil {
+			err = s.change(asked.F, member).Error()
 		}
 	default:
 		err = errors.ErrUnsupported
@@ -166,6 +169,30 @@ func (s *Server) answer(asked Request) Answer {
 		return Answer{ID: asked.ID, Type: "fail", Error: err.Error(), NotLeader: errors.Is(err, raft.ErrNotLeader)} // it never came into the log
 	default:
 		return Answer{ID: asked.ID, Type: "info", Error: err.Error()} // ErrLeadershipLost: the next leader may have it
+	}
+}
+
+// voters returns the names in this node's latest configuration, which may not be committed yet.
+func (s *Server) voters() []raft.ServerID {
+	names := []raft.ServerID{}
+	for _, member := range s.raft.GetConfiguration().Configuration().Servers {
+		if member.Suffrage == raft.Voter {
+			names = append(names, member.ID)
+		}
+	}
+	return names
+}
+
+// change adds the member, removes it, or makes it the leader.
+func (s *Server) change(f, member string) raft.Future {
+	id, address := raft.ServerID(member), raft.ServerAddress(member)
+	switch f {
+	case "add_member":
+		return s.raft.AddVoter(id, address, 0, waitForLog)
+	case "remove_member":
+		return s.raft.RemoveServer(id, 0, waitForLog)
+	default:
+		return s.raft.LeadershipTransferToServer(id, address)
 	}
 }
 
@@ -211,10 +238,12 @@ func main() {
 	reads := flag.String("reads", "barrier", "barrier, verify, local or stale")
 	fsync := flag.String("fsync", "on", "on or off")
 	snapshots := flag.Uint64("snapshots", 1000, "entries from one snapshot to the next")
+	join := flag.Bool("join", false, "wait until a leader adds this node, instead of founding a cluster")
 	flag.Parse()
 
 	config := raft.DefaultConfig()
 	config.LocalID = raft.ServerID(*name)
+	config.ShutdownOnRemove = false // a removed leader becomes a follower, and still answers status
 	config.SnapshotThreshold, config.TrailingLogs = *snapshots, *snapshots
 	config.SnapshotInterval = 5 * time.Second // how often it looks whether there are as many
 	// The library also asks for this node's own address, and voters remember a candidate by it.
@@ -234,7 +263,7 @@ func main() {
 		ServerAddressProvider: peers, MaxPool: 3, Timeout: 2 * time.Second,
 	}))
 	state := &Map{values: map[string]json.RawMessage{}}
-	if !must(raft.HasExistingState(store, store, files)) { // the same on every node, as the library asks
+	if !*join && !must(raft.HasExistingState(store, store, files)) { // the same on every node, as the library asks
 		check(raft.BootstrapCluster(config, store, store, files, transport, members))
 	}
 	server := &Server{raft: must(raft.NewRaft(config, state, store, store, files, transport)), state: state, reads: *reads}
