@@ -73,6 +73,7 @@ class Files:
                 path = os.path.join(target, member.name)
                 if not member.isdir() and os.path.lexists(path) and not os.path.isdir(path):
                     os.unlink(path)  # a running program cannot be overwritten, but it can be replaced
+            tar.extraction_filter = lambda member, path: member  # the user's own folder: its links may lead anywhere
             tar.extractall(target)
         os.unlink(archive)
 
