@@ -8,6 +8,7 @@ import json
 import os
 import stat
 import struct
+import sys
 import time
 from collections.abc import Callable
 
@@ -35,6 +36,9 @@ class FileRequests:
         self.folders: dict[int, list[tuple[str, Inode]]] = {}
         """The number of an open folder -> its entries when the listing began."""
         self.opened = 0
+        """The newest handle of an open file or folder."""
+        self.failures: dict[int, tuple[int, set[int]]] = {}
+        """Inode -> the newest handle at its last failed fsync, and the handles that have reported this failure."""
         self.refused: dict[str, float] = {}
         """The calls that this disk refused although ext4 serves them, each with the monotonic time of its first use."""
         attributes = AttributeRequests(volume)
@@ -52,6 +56,7 @@ class FileRequests:
             fuse.RENAME: self.rename,
             fuse.RENAME2: self.rename2,
             fuse.LINK: self.link,
+            fuse.OPEN: self.open,
             fuse.READ: self.read,
             fuse.WRITE: self.write,
             fuse.STATFS: self.statfs,
@@ -164,12 +169,12 @@ class FileRequests:
     def create(self, inode: Inode, body: memoryview, uid: int, gid: int) -> bytes:
         mode = struct.unpack_from("=II", body)[1]
         made = self.volume.make(inode, names_in(body[16:])[0], stat.S_IFREG | stat.S_IMODE(mode), uid, gid)
-        return self.entry(made) + struct.pack("=QII", 0, 0, 0)
+        return self.entry(made) + self.open(made, body, uid, gid)
 
     def tmpfile(self, inode: Inode, body: memoryview, uid: int, gid: int) -> bytes:
         mode = struct.unpack_from("=II", body)[1]
         made = self.volume.make_unnamed(inode, stat.S_IFREG | stat.S_IMODE(mode), uid, gid)
-        return self.entry(made) + struct.pack("=QII", 0, 0, 0)
+        return self.entry(made) + self.open(made, body, uid, gid)
 
     def unlink(self, inode: Inode, body: memoryview, uid: int, gid: int) -> bytes:
         self.volume.remove(inode, names_in(body)[0], a_folder=False)
@@ -199,6 +204,10 @@ class FileRequests:
         linked = self.volume.inodes[struct.unpack_from("=Q", body)[0]]
         self.volume.link(linked, inode, names_in(body[8:])[0])
         return self.entry(linked)
+
+    def open(self, inode: Inode, body: memoryview, uid: int, gid: int) -> bytes:
+        self.opened += 1
+        return struct.pack("=QII", self.opened, fuse.KEEP_CACHE, 0)
 
     def read(self, inode: Inode, body: memoryview, uid: int, gid: int) -> bytes:
         _, offset, size = struct.unpack_from("=QQI", body)
@@ -234,10 +243,24 @@ class FileRequests:
         return b""
 
     def fsync(self, inode: Inode, body: memoryview, uid: int, gid: int) -> bytes:
-        synced = self.volume.sync(inode)
+        """Sync a file. As in Linux, each handle that was open during a failed fsync reports the failure once."""
+        try:
+            synced = self.volume.sync(inode)
+        except OSError:
+            self.note_failure(inode, body)
+            raise
         if synced is not None:
             self.log_sync(inode, synced)
+        if inode.number in self.failures:
+            newest, reported = self.failures[inode.number]
+            if 0 < (handle := handle_in(body)) <= newest and handle not in reported:
+                reported.add(handle)
+                raise OSError(errno.EIO, "an fsync through another handle has failed")
         return b""
+
+    def note_failure(self, inode: Inode, body: memoryview) -> None:
+        """Remember that this request to sync a file has failed."""
+        self.failures[inode.number] = self.opened, {handle_in(body)}
 
     def log_sync(self, inode: Inode, synced: Synced) -> None:
         if inode.where[1].startswith(OURS):
@@ -278,7 +301,7 @@ class FileRequests:
         return answer
 
     def releasedir(self, inode: Inode, body: memoryview, uid: int, gid: int) -> bytes:
-        self.folders.pop(struct.unpack_from("=Q", body)[0], None)
+        self.folders.pop(handle_in(body), None)
         return b""
 
     def nothing(self, inode: Inode, body: memoryview, uid: int, gid: int) -> bytes:
@@ -293,6 +316,11 @@ def drop_privileges(inode: Inode) -> None:
 def is_synchronous(write: memoryview) -> bool:
     """Return whether the file was opened so that each write is also an fsync."""
     return bool(fuse.WRITE_IN.unpack_from(write)[5] & os.O_DSYNC)
+
+
+def handle_in(body: memoryview) -> int:
+    """Return the handle with which a request about an open file or folder begins; 0 for a sync of the whole disk."""
+    return int.from_bytes(body[:8], sys.byteorder)
 
 
 def names_in(body: memoryview) -> list[str]:

@@ -46,6 +46,8 @@ WRITE_KILL_SUIDGID = 4
 WRITE_CACHE = 1
 """A write of pages that were changed through mmap."""
 NOREPLACE, EXCHANGE = 1, 2
+KEEP_CACHE = 2
+"""Opening a file does not drop its cached pages."""
 VALID_S = 3600
 """How long the kernel may cache attributes: all changes go through the kernel."""
 MS_NOSUID, MS_NODEV, MS_NOATIME, MNT_DETACH = 2, 4, 1024, 2

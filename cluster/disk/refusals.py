@@ -8,8 +8,7 @@ import struct
 from capsize.cluster.disk import fuse
 
 LEFT_TO_THE_KERNEL = frozenset({
-    fuse.OPEN, fuse.FLUSH, fuse.ACCESS, fuse.POLL, fuse.COPY_FILE_RANGE, fuse.COPY_FILE_RANGE_64, fuse.SYNCFS,
-    fuse.STATX,
+    fuse.FLUSH, fuse.ACCESS, fuse.POLL, fuse.COPY_FILE_RANGE, fuse.COPY_FILE_RANGE_64, fuse.SYNCFS, fuse.STATX,
 })  # fmt: skip
 """After ENOSYS, the kernel serves these requests in another way."""
 FILE_SYSTEM_IOCTLS = b"fvX"

@@ -317,6 +317,32 @@ def test_an_fsync_that_succeeds_after_one_that_failed_saves_only_what_was_writte
     assert left(disk, "strict", program(again=True)) == {NEW}
 
 
+@pytest.mark.parametrize("fault", ["fail_fsyncs", "fail_operation", "sync"])
+def test_each_handle_that_was_open_reports_a_failed_fsync_once(disk: FuseDisk, fault: str) -> None:
+    def fails(handle: int) -> bool:
+        try:
+            os.fsync(handle)
+        except OSError:
+            return True
+        return False
+
+    path = Path(disk.mount_point) / "x"
+    with path.open("wb", buffering=0) as first, path.open("ab", buffering=0) as second, path.open("rb") as reader:
+        first.write(OLD)
+        second.write(NEW)
+        if fault == "fail_operation":
+            disk.fail_operation("sync x")
+        else:
+            disk.fail_fsyncs(1)
+        if fault == "sync":
+            assert disk.sync() != 0
+        assert fails(first.fileno())
+        with path.open("rb") as later:
+            handles = [file.fileno() for file in (first, second, reader, later)]
+            assert list(map(fails, handles)) == [False, True, True, False]
+            assert not any(map(fails, handles))
+
+
 def test_only_the_fsync_of_a_file_that_was_named_fails(disk: FuseDisk) -> None:
     folder = Path(disk.mount_point)
     disk.fail_fsyncs(1, "*.catalog")
