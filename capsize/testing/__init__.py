@@ -31,20 +31,19 @@ __all__ = [
     "Session",
     "replay_test",
 ]
-_MODULES = (
-    "testing.fixture",
-    "run.scenarios.session",
-    "run.scenarios.control",
-    "run.scenarios.manual_nemesis",
-    "run.scenarios.recorded_client",
-    "testing.findings",
-)
+_MODULES = {
+    "testing.fixture": ("ClusterUnderTest", "LiveHistory"),
+    "testing.findings": ("replay_test",),
+    "run.scenarios.control": ("NoLeader",),
+    "run.scenarios.manual_nemesis": ("InjectedFault", "ManualNemesis", "NotLanded"),
+    "run.scenarios.objects": ("Objects",),
+    "run.scenarios.recorded_client": ("Answer", "NotDone", "NotKnown", "RecordedClient"),
+    "run.scenarios.session": ("ExpectationFailed", "Session"),
+}
 
 
 def __getattr__(name: str) -> Any:
-    if name in __all__:
-        for module in _MODULES:
-            value = vars(import_module(f"capsize.{module}")).get(name)
-            if value is not None:
-                return value
+    for module, names in _MODULES.items():
+        if name in names:
+            return getattr(import_module(f"capsize.{module}"), name)
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
