@@ -6,6 +6,7 @@ from typing import Any
 
 from capsize.analysis.ignoring import DID_NOT_RECOVER, finding_name
 from capsize.analysis.scenario_results import FIGURE, Outcome, ScenarioResult, Unplayed, combine, figure_of, results_of
+from capsize.checker.cluster.leaked_cuts import find_leak
 from capsize.history.cluster.scenarios import EVERY_NODE, LACKS, is_reached
 from capsize.history.cluster.timeline import SCENARIO, RecordedFault, Timeline
 from capsize.history.json_object import JsonObject
@@ -44,6 +45,8 @@ def _result(scenario: RecordedFault, timeline: Timeline) -> ScenarioResult:
         is_hidden=detail.get("hidden") is True,
         wants_snapshots=detail.get("wants_snapshots") is True,
     )
+    if (leak := find_leak(timeline)) and leak.cuts_within(scenario.lines[0].fault_id):
+        return replace(result, outcome=Outcome.UNKNOWN, reason=leak.reason, is_reached=False)
     if scenario.landed:
         return result
     if scenario.errors:

@@ -16,6 +16,7 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
+from capsize.checker.cluster.leaked_cuts import PROXY_BYPASSED
 from capsize.checker.cluster.trouble import COPY_LACKS, PART_ENDED
 from capsize.checker.liveness.limits import ELECTIONS
 from capsize.cluster.client import in_background
@@ -187,15 +188,16 @@ class ClusterRun:
         self._advance_plan(with_upgrade_postponed(plan_for_ready_cluster(self.plan)))
         self.record.write_schedule(self.plan.schedule)
         self.log(f"cluster   {len(cluster.nodes)} nodes of {self.config.system}, ready after {self._ready_s:.1f} s")
-        self.warn_if_bypassed(bypass_warning)
 
     def warn_if_bypassed(self, check: Callable[[Cluster, Waiter], str | None]) -> None:
-        """Warn once if `check` finds that a user's servers talk past the proxy that cuts their links."""
-        if self._is_bypassed or not self.plan.needs & {"network", "shape"} or not is_users_own(self.config.system):
+        """Warn and record once if `check` finds that a user's servers talk past the proxy that cuts their links."""
+        if self._is_bypassed:
             return
-        if problem := check(self.cluster, self.waiter):
+        may_bypass = bool(self.plan.needs & {"network", "shape"}) and is_users_own(self.config.system)
+        if problem := self.plan.setup.bypass or (may_bypass and check(self.cluster, self.waiter)):
             self._is_bypassed = True
-            self.warn(problem)
+            self.recorder.nemesis(PROXY_BYPASSED, {"reason": problem})
+            self.warn(f"cuts cannot be trusted: {problem}")
 
     def _wait_ready(self) -> float:
         """Return how long the cluster took to start. One that declares no time for that gets a generous one."""
@@ -238,6 +240,7 @@ class ClusterRun:
         self.watch = MachineWatch(self.recorder, self.clock, [self.record.folder, *local_folders])
         self._stack.callback(self.watch.stop)
         self.watch.start()
+        self.warn_if_bypassed(bypass_warning)
         if isinstance(cluster.system, RunsImages) and (unmet := cluster.system.unmet_needs()):
             self.recorder.nemesis(COPY_LACKS, {"differences": list(unmet)})
         try:

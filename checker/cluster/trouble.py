@@ -1,4 +1,4 @@
-"""Decides whether capsize or its machine was in trouble: out of a resource, stopped, asleep, or without a part.
+"""Decides whether capsize or its machine was in trouble: out of a resource, stopped, without a part, or bypassed.
 
 A stall or a crash at such a time proves nothing about the system, so each check that would report one asks
 `trouble_between` first. A sound system gives no wrong answer on any machine, so only the loss of its data excuses one.
@@ -10,6 +10,7 @@ from collections.abc import Collection, Iterator
 from dataclasses import asdict, dataclass, replace
 from enum import StrEnum
 
+from capsize.checker.cluster.leaked_cuts import find_leak
 from capsize.history.cluster.node_status import WAS_POLLED
 from capsize.history.cluster.roster import END_NS
 from capsize.history.cluster.timeline import Timeline
@@ -45,6 +46,8 @@ class Kind(StrEnum):
     """The copy of a container lacks something that its server may need. This lasts for the whole run."""
     CLIENTS = "clients"
     """The adapter's clients share some state that keeps them from being served. It is unknown since when."""
+    LINKS = "links"
+    """The nodes talk past the proxy. From the first cut on, capsize does not know which of them reach each other."""
     WATCHER = Part.WATCHER.value
     SERVICE = Part.SERVICE.value
     STORAGE = Part.STORAGE.value
@@ -79,7 +82,7 @@ def trouble_between(
 
 def trouble_before_crash(timeline: Timeline, time_ns: int) -> Trouble | None:
     """Return trouble that may have ended a process at this time. A server must survive a machine that is only busy."""
-    kinds = set(Kind) - {Kind.PROCESSOR, Kind.CLIENTS, Kind.WATCHER}
+    kinds = set(Kind) - {Kind.PROCESSOR, Kind.CLIENTS, Kind.LINKS, Kind.WATCHER}
     return trouble_between(timeline, time_ns - AFTERMATH_NS, time_ns, kinds=kinds)
 
 
@@ -105,12 +108,15 @@ def every_trouble(timeline: Timeline, start_ns: int = 0, end_ns: int = END_NS) -
         *_starvation(timeline, start_ns, end_ns),
         *_copies(timeline),
         *_stale_clients(timeline),
+        *_leaks(timeline),
     )
     return [trouble for trouble in troubles if trouble.start_ns <= end_ns and start_ns <= trouble.end_ns]
 
 
 def list_troubles(timeline: Timeline) -> list[Verdict]:
-    """Return a verdict if there was trouble. A system that served in spite of it is valid, unless a part has ended.
+    """Return a verdict if there was trouble. A system that served in spite of it is valid, unless faults are in doubt.
+
+    They are if a part has ended, or if a cut has leaked.
 
     What a copy lacks is not listed: it is the same in every run, so it must not keep runs from confirming a fix.
     """
@@ -119,8 +125,8 @@ def list_troubles(timeline: Timeline) -> list[Verdict]:
         for trouble in find_troubles(timeline)
         if trouble.kind is not Kind.COPY
     ]
-    ends = tuple(trouble.reason for trouble in _ended_parts(timeline))
-    axes = {Axis.HARNESS: Finding("unknown", ends)} if ends else {}
+    doubts = tuple(trouble.reason for trouble in (*_ended_parts(timeline), *_leaks(timeline)))
+    axes = {Axis.HARNESS: Finding("unknown", doubts)} if doubts else {}
     return [Verdict(NAME, axes, figures={"troubles": troubles})] if troubles else []
 
 
@@ -185,6 +191,11 @@ def _stale_clients(timeline: Timeline) -> Iterator[Trouble]:
                 "clients share stale state, such as a token or a leader's address, which they must drop after an error"
             )
             yield Trouble(Kind.CLIENTS, 0, END_NS, reason)
+
+
+def _leaks(timeline: Timeline) -> Iterator[Trouble]:
+    if leak := find_leak(timeline):
+        yield Trouble(Kind.LINKS, leak.cuts[0].start_ns, END_NS, leak.reason)
 
 
 def _stops(timeline: Timeline) -> Iterator[Trouble]:

@@ -20,11 +20,12 @@ WATCH_S = 1.5
 
 
 def find_bypassed_ports(
-    nodes: Sequence[Node], cuts: Mapping[str, Collection[str]], is_direct: Callable[[str], bool]
+    nodes: Sequence[Node], cuts: Mapping[str, Collection[str]], is_direct: Callable[[str], bool], since_s: float = 0.0
 ) -> list[str]:
     """Return the ports over which data crosses `cuts` (receiver -> senders) now, except those declared as direct.
 
-    Finds none on other backends, which cut every port, and on other systems than Linux.
+    Data of the last `since_s` seconds counts, too. Finds none on other backends, which cut every port, and on other
+    systems than Linux.
     """
     local = [node for node in nodes if isinstance(node, LocalNode)]
     if not local:
@@ -36,7 +37,7 @@ def find_bypassed_ports(
     names = local[0].port_names()
     ports = {end: names.get(end.local.port) or names.get(end.remote.port) or "unnamed" for end in crossing}
     watched = [end for end in crossing if not is_direct(ports[end]) and end.silent_ms < 1000 * WATCH_S]
-    bypassed: set[str] = set()
+    bypassed = {ports[end] for end in watched if end.received_bytes and end.silent_ms < 1000 * since_s}
 
     def has_received() -> bool:
         received = {end.inode: end.received_bytes for end in list_tcp_sockets()}

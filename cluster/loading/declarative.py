@@ -230,17 +230,24 @@ class DescribedSystem(System, KeepsClients):
 
     def _peer_arguments(self, peer: Node, node: Node, values: Mapping[str, str]) -> dict[str | None, list[str]]:
         """Return how each list names `peer` in the command of `node`, which may be the same node."""
-        command = " ".join(arguments_of(self._table(node)))
         peer_values = {"peer.index": str(self.nodes.index(peer))}  # a port of that name comes first
         for port in self._ports():
-            # Without {reach.…} the server uses one address to listen and to tell others: it must be the first.
-            itself = peer is node and not has_address(command, "reach", port) and not self.same_ports
+            itself = peer is node and self._own_address(node, port) == "listen"
             address = values[f"listen.{port}"] if itself else self._peer_address(peer, port)
             peer_values |= address_values("peer", port, address)
         number = str(self.nodes.index(peer) + 1)
         peer_values |= {"peer.name": peer.name, "peer.number": number}
         formats = peer_formats(self._table(peer))
         return {name: [fill(word, {**values, **peer_values}) for word in words] for name, words in formats.items()}
+
+    def _own_address(self, node: Node, port: str) -> str:
+        """Return "listen" or "reach": the address that a node has in its own lists.
+
+        Unless the file says otherwise, a server that gets no {reach.PORT} may have to listen on that address.
+        """
+        table = self._table(node)
+        advertises = self.same_ports or has_address(" ".join(arguments_of(table)), "reach", port)
+        return str(table.get("own_address", "reach" if advertises else "listen"))
 
     def _peer_address(self, peer: Node, port: str) -> str:
         """Return the address at which other nodes reach `port` of `peer`."""

@@ -27,7 +27,7 @@ import tomllib
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, cast
+from typing import Any, Literal, cast
 
 from capsize.class_loader import relocate
 from capsize.cluster.loading.builtin_client import PORTS, WithKnownClients, facts_of, has_program
@@ -84,6 +84,7 @@ NODE_KEYS: Mapping[str, Any] = {
     "init": list[Any],
     "each_peer": list[Any],
     "separator": str,
+    "own_address": Literal["listen", "reach"],
     "lists": dict[str, PeerList],
     "configs": dict[str, str],
     "founding": list[Any],

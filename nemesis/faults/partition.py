@@ -100,6 +100,13 @@ class Partition(Fault):
         probe = link_probe(plan, active, expected=True)
         return Probe(probe.holds, {**probe.seen, "groups": [list(group) for group in active.quorum.remaining().groups]})
 
+    def during(self, number: int, plan: Plan, active: ActiveFaults, wait: Wait) -> Mapping[str, Any]:
+        """A cut may leak only after its probe: a new leader uses the addresses that it has learned as a follower."""
+        began_s = active.waiter.now_s()
+        wait(None)
+        ports = _bypassed_ports(plan, active, active.waiter.now_s() - began_s)
+        return {BYPASSED: ports} if ports else {}
+
     def heal(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
         return active.links.heal(number)
 
@@ -309,8 +316,8 @@ def link_probe(plan: Plan, active: ActiveFaults, *, expected: bool) -> Probe:
     return Probe(True, {**seen, "not_probed": not_probed} if not_probed else seen)
 
 
-def _bypassed_ports(plan: Plan, active: ActiveFaults) -> list[str]:
+def _bypassed_ports(plan: Plan, active: ActiveFaults, since_s: float = 0.0) -> list[str]:
     def is_direct(port: str) -> bool:
         return active.asks and port in active.admin.system.direct_ports
 
-    return find_bypassed_ports([active.node(name) for name in active.names], plan.cuts, is_direct)
+    return find_bypassed_ports([active.node(name) for name in active.names], plan.cuts, is_direct, since_s)

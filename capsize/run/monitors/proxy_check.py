@@ -1,4 +1,4 @@
-"""Finds out before the load whether the servers talk past the proxy of the local backend, which cuts their links."""
+"""Finds out whether the servers talk past the proxy of the local backend, which cuts their links."""
 
 from capsize.checker.cluster.probe_text import BYPASSED, PROXY_REMEDY, in_a_sentence
 from capsize.cluster.backends.local import LocalNode
@@ -10,14 +10,10 @@ from capsize.waiter import Waiter
 
 POLL_S = 0.02
 WRITE_S = 5.0
-CONSEQUENCE = "partitions will have no effect"
 
 
 def bypass_warning(cluster: Cluster, waiter: Waiter) -> str | None:
-    """Return the warning, with its remedy, if the nodes of a ready cluster do not reach each other through the proxy.
-
-    It decides no verdict: each cut still has its own probe.
-    """
+    """Return a sentence with the remedy if the nodes of a ready cluster do not reach each other through the proxy."""
     nodes, system = cluster.nodes, cluster.system
     if len(nodes) < 2 or not isinstance(nodes[0], LocalNode):
         return None
@@ -25,19 +21,19 @@ def bypass_warning(cluster: Cluster, waiter: Waiter) -> str | None:
         return warning
     has_other_way = system.direct_ports or "shape_messages" in system.capabilities()
     if not has_other_way and _writes_without_proxy(cluster, nodes[0], waiter):
-        return f"{CONSEQUENCE}: a write succeeded, but no node sent data through the local proxy; {PROXY_REMEDY}"
+        return f"a write succeeded, but no node sent data through the local proxy; {PROXY_REMEDY}"
     return None
 
 
 def connections_warning(cluster: Cluster, _waiter: Waiter) -> str | None:
-    """Return the warning if data flows over a direct connection now. This sends nothing, so it may run at any time.
+    """Return that sentence if data flows over a direct connection now. This sends nothing, so it may run at any time.
 
     If only the first leader advertises its own address, the others use it only once they lead.
     """
     names = {node.name for node in cluster.nodes}
     others = {name: names - {name} for name in names}
     ports = find_bypassed_ports(cluster.nodes, others, lambda port: port in cluster.system.direct_ports)
-    return f"{CONSEQUENCE}: {in_a_sentence({BYPASSED: ports})}" if ports else None
+    return in_a_sentence({BYPASSED: ports}) if ports else None
 
 
 def _writes_without_proxy(cluster: Cluster, node: LocalNode, waiter: Waiter) -> bool:

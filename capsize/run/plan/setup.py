@@ -56,6 +56,8 @@ class Setup:
     tries: int = 2
     """How often each scenario may try to reach its state on this cluster."""
     traits: Traits = Traits()
+    bypass: str | None = None
+    """How an earlier test has seen the nodes talk past the proxy. The history of this test records that, too."""
     limit_s: float | None = None
     """After this time it ends as after Ctrl-C."""
     reports_pass: bool = True

@@ -53,6 +53,7 @@ def test_a_history_without_limits_is_not_judged() -> None:
         (stalled(cpus=0.11), "got only 0.11 of a processor"),
         (stalled(fsync_s=1.0), "an fsync took 1.0 s"),
         (stalled(held_connections=3), "use --backend docker"),
+        (stalled() + line("proxy-bypassed", 25, reason="they talk past the proxy"), "past the proxy"),
         (stalled(cpus=None), "was not measured"),
         (stalled(down=["n3"]), "n3 was not running"),
         (stalled() + line("stood-still", 16, for_s=6.0), "stood still for 6 s"),

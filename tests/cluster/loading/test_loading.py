@@ -293,18 +293,20 @@ class Peer:
 
 
 @pytest.mark.parametrize(
-    ("command", "told"),
+    ("command", "key", "told"),
     [
-        ("{listen.raft} {members}", ["h:10", "n1=h:10,n2=h:21"]),
-        ("{listen.raft} {reach.raft} {members}", ["h:10", "h:11", "n1=h:11,n2=h:21"]),
-        ("{listen.raft}", ["h:10", "n2=h:21"]),
+        ("{listen.raft} {members}", "", ["h:10", "n1=h:10,n2=h:21"]),
+        ("{listen.raft} {members}", 'own_address = "reach"', ["h:10", "n1=h:11,n2=h:21"]),
+        ("{reach.raft} {members}", 'own_address = "listen"', ["h:11", "n1=h:10,n2=h:21"]),
+        ("{listen.raft} {reach.raft} {members}", "", ["h:10", "h:11", "n1=h:11,n2=h:21"]),
+        ("{listen.raft}", "", ["h:10", "n2=h:21"]),
     ],
 )
 def test_a_described_server_that_can_tell_another_address_than_its_own_is_told_it_as_a_member_too(
-    command: str, told: list[str], tmp_path: Path
+    command: str, key: str, told: list[str], tmp_path: Path
 ) -> None:
     file = tmp_path / "mine.toml"
-    node = f'command = {command.split()}\neach_peer = ["{{peer.name}}={{peer.raft}}"]'
+    node = f'command = {command.split()}\neach_peer = ["{{peer.name}}={{peer.raft}}"]\n{key}'
     file.write_text(f'name = "mine"\nports = ["raft"]\n[node]\n{node}\n[client]\nport = "raft"\n')
     system = load(str(file))()
     nodes: Any = (Peer(1), Peer(2))
