@@ -320,11 +320,9 @@ def test_an_fsync_that_succeeds_after_one_that_failed_saves_only_what_was_writte
 @pytest.mark.parametrize("fault", ["fail_fsyncs", "fail_operation", "sync"])
 def test_each_handle_that_was_open_reports_a_failed_fsync_once(disk: FuseDisk, fault: str) -> None:
     def fails(handle: int) -> bool:
-        try:
-            os.fsync(handle)
-        except OSError:
-            return True
-        return False
+        """Sync in another session, as a server does."""
+        argv = [sys.executable, "-Sc", "import os; os.fsync(0)"]
+        return b"Input/output" in subprocess.run(argv, stdin=handle, capture_output=True, start_new_session=True).stderr
 
     path = Path(disk.mount_point) / "x"
     with path.open("wb", buffering=0) as first, path.open("ab", buffering=0) as second, path.open("rb") as reader:
