@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import glob
+import hashlib
 import os
 import shutil
 import signal
@@ -19,11 +20,13 @@ from functools import partial
 from typing import Any, ClassVar
 
 from capsize.cluster.agent.clocks.node_clock import Clock
+from capsize.cluster.agent.data_archive import pack_data
 from capsize.cluster.agent.disks.base import FILE_TIME_LAG_S, Disk
+from capsize.cluster.agent.disks.damage import damage, repair
 from capsize.cluster.agent.disks.ext4 import Ext4Disk
 from capsize.cluster.agent.disks.fuse import FuseDisk
 from capsize.cluster.agent.files import Files, empty
-from capsize.cluster.agent.host import TOOLS_ENV, RequestError, read_text, run
+from capsize.cluster.agent.host import RequestError, read_text, run, tools_env
 from capsize.cluster.agent.host_lock import HostLock
 from capsize.cluster.agent.limits import ControlGroup
 from capsize.cluster.agent.links.firewall import Firewall, chain_of
@@ -153,8 +156,6 @@ class Agent:
     @request(within_s=60.0, repeatable=True)
     def digest_of_host(self, folders: list[str]) -> str:
         """Return a digest of what a system can leave in a container: files, processes, mounts and shared memory."""
-        import hashlib  # here, so that the agent starts faster
-
         lock = ["-path", "/run/xtables.lock", "-o"]  # of iptables
         listing = ["-type", "d", "-printf", r"%p\n", "-o", "-printf", r"%p %s %C@\n"]
         lines = sorted(run(["find", *folders, "-xdev", *lock, *listing], 50.0).splitlines())
@@ -165,7 +166,7 @@ class Agent:
     def kill_descendants(self) -> None:
         """Kill every process that this one started, except the one that serves the disk: it ends by itself."""
         deadline = time.monotonic() + 5.0
-        spared = {os.getpid(), self.disk.process.pid if self.disk.process else 0}
+        spared = {os.getpid(), self.disk.helper.pid if self.disk.helper else 0}
         while (left := {*live_descendants({os.getpid()}, all_processes())} - spared) and time.monotonic() < deadline:
             for pid in left:
                 with contextlib.suppress(OSError):
@@ -192,7 +193,7 @@ class Agent:
                     stdin=subprocess.DEVNULL,
                     capture_output=True,
                     timeout=timeout_s,
-                    env={**TOOLS_ENV, **no_proxy_for(hosts or (), os.environ), "CAPSIZE_RUN": self.label},
+                    env={**tools_env(), **no_proxy_for(hosts or (), os.environ), "CAPSIZE_RUN": self.label},
                     cwd="/",
                     check=False,
                 )
@@ -220,7 +221,7 @@ class Agent:
         """
         if sent_ns is not None:
             self.log_times.watch(log, sent_ns)
-        if self.disk.process is not None and self.disk.process.poll() is not None:
+        if self.disk.helper is not None and self.disk.helper.code is not None:
             raise RequestError("the process that serves the data disk has ended, and the system's data is lost")
         if self.process.recorded() is None:  # nothing but capsize has written to the disk
             self.disk.settle()
@@ -288,7 +289,7 @@ class Agent:
         return time.monotonic_ns()
 
     # -- its data --------------------------------------------------------------------------------------------
-    @request("disk", within_s=180.0)  # it starts another Python, which takes long on a slow host
+    @request("disk", within_s=180.0)  # mkfs takes long on a slow host
     def create_disk(self, kind: str) -> dict[str, str]:
         """Replace the plain folder by a disk of the `kind` "ext4" or "fuse"; see `Disk.create`."""
         name = f"capsize-{self.label}-{self.node}"
@@ -310,8 +311,6 @@ class Agent:
     @request("disk", within_s=2 * PACKED_WITHIN_S)
     def pack_data(self, max_bytes: int) -> tuple[str | None, list[str]]:
         """Archive the data of the stopped system; return the path, None if it has no data, and the files left out."""
-        from capsize.cluster.agent.data_archive import pack_data  # here, so that the agent starts faster
-
         folder, archive = self.stopped_data()[0], os.path.join(self.root, "run", "data.tar.gz")
         if not os.listdir(folder):
             return None, []
@@ -331,15 +330,11 @@ class Agent:
 
         `how` is "torn", "flip" or "cut", and `traces` are names of files in the log directory (see `damage.py`).
         """
-        from capsize.cluster.agent.disks.damage import damage  # here, so that the agent starts faster
-
         paths = [os.path.join(self.root, "log", name) for name in traces]
         return damage(*self.stopped_data(), how, pattern, seed, paths, self.disk.appended_files())
 
     @request("disk", within_s=40.0)
     def repair(self, done: Damage) -> bool:
         """Undo a damage; the system must be stopped. Return False if it has changed the file meanwhile."""
-        from capsize.cluster.agent.disks.damage import repair
-
         with self.disk.writing(self.disk.mount_point):
             return repair(*self.stopped_data(), done)

@@ -59,7 +59,12 @@ class AgentConnection:
         """Request number -> (future, whether it is repeatable, line)."""
         self._gone = ""
         self._has_started = False
-        threading.Thread(target=self._run, name=f"answers of {name}", daemon=True).start()
+        self._reader = threading.Thread(target=self._run, name=f"answers of {name}", daemon=True)
+        self._reader.start()
+
+    def wait_gone(self, within_s: float) -> None:
+        """Wait until the other end has closed the connection, at most `within_s`."""
+        self._reader.join(within_s)
 
     def _begin(self, do: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Callable[[], Any]:
         """Send a request; return a function that waits for its result, or raises BackendError with the node's name."""

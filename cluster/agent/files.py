@@ -7,6 +7,8 @@ import contextlib
 import os
 import shutil
 import socket
+import tarfile
+import tempfile
 import threading
 from collections.abc import Callable
 
@@ -65,8 +67,6 @@ class Files:
 
     @request(within_s=60.0)
     def unpack(self, archive: str, target: str) -> None:
-        import tarfile  # here, so that the agent starts faster
-
         os.makedirs(target, exist_ok=True)
         with self.writing(target), tarfile.open(archive) as tar:
             for member in tar.getmembers():
@@ -84,9 +84,6 @@ class Files:
             if not os.path.exists(source):
                 raise RequestError(f"there is no {source} on this node")
             return source, os.path.getsize(source)
-        import tarfile  # here, so that the agent starts faster
-        import tempfile
-
         handle, path = tempfile.mkstemp(suffix=".tar.gz", dir=self.work_dir)
         with os.fdopen(handle, "wb") as file, tarfile.open(fileobj=file, mode="w:gz", compresslevel=1) as tar:
             for name in sorted(os.listdir(source)):

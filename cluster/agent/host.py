@@ -17,14 +17,6 @@ MS_REC, MS_PRIVATE = 1 << 14, 1 << 18
 
 TOOL_MARK = "CAPSIZE_TOOL"
 """The variable by which a daemon of one of the agent's tools differs from a daemon of the system."""
-TOOLS_ENV = {
-    **os.environ,
-    "PATH": os.environ.get("PATH", "") + ":/usr/sbin:/sbin:/usr/bin:/bin",
-    "LC_ALL": "C",
-    TOOL_MARK: "1",
-}
-"""The environment in which the agent runs programs of the host, such as iptables."""
-
 
 _LIBRARY = ctypes.CDLL(None, use_errno=True)
 
@@ -33,11 +25,17 @@ class RequestError(Exception):
     """The agent could not execute a request; the controller gets this text."""
 
 
+def tools_env() -> dict[str, str]:
+    """Return the environment in which the agent runs programs of the host, such as iptables."""
+    path = os.environ.get("PATH", "") + ":/usr/sbin:/sbin:/usr/bin:/bin"
+    return {**os.environ, "PATH": path, "LC_ALL": "C", TOOL_MARK: "1"}
+
+
 def run(argv: list[str], timeout_s: float = 10.0, feed: str = "") -> str:
     """Return the stdout of a program; raises RequestError if it fails."""
     try:
         done = subprocess.run(
-            argv, input=feed.encode(), capture_output=True, timeout=timeout_s, env=TOOLS_ENV, check=False
+            argv, input=feed.encode(), capture_output=True, timeout=timeout_s, env=tools_env(), check=False
         )
     except FileNotFoundError:
         raise RequestError(f"{argv[0]} is not installed on this node") from None

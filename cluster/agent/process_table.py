@@ -9,7 +9,7 @@ import subprocess
 import sys
 from typing import NamedTuple
 
-from capsize.cluster.agent.host import TOOLS_ENV, read_text
+from capsize.cluster.agent.host import read_text, tools_env
 
 
 class ProcessStat(NamedTuple):
@@ -37,7 +37,7 @@ def stat_of(pid: int) -> ProcessStat | None:
         ["ps", "-o", "state=,sess=,lstart=", "-p", str(pid)],
         capture_output=True,
         text=True,
-        env=TOOLS_ENV,
+        env=tools_env(),
         check=False,
     ).stdout.split(None, 2)
     return ProcessStat(listed[0][0], listed[2].strip(), pid, 0) if len(listed) == 3 else None

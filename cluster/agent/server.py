@@ -8,6 +8,7 @@ The argument is a JSON object with `label`, `node` and `root`, and optionally:
 
     ends        at the end, kill the system, unmount the disk and remove the firewall chain: for hosts that stay
     removes     then remove the folder `root`, too
+    renews      be the parent of agents: fork the first one, and another one after each `renew`
     private     keep mounts in the agent's own mount namespace (root only)
     deadman_s   end if no request came for this long
     waits_s     after a lost connection, heal and wait this long for `--attach ROOT`; the system keeps running
@@ -29,10 +30,12 @@ import socket
 import sys
 import threading
 import time
-from typing import Any, BinaryIO
+from functools import partial
+from typing import Any, BinaryIO, NoReturn
 
 from capsize.cluster.agent.agent import Agent
 from capsize.cluster.agent.host import use_private_mounts
+from capsize.cluster.agent.launch import fork, set_name, wait_for
 from capsize.cluster.agent.protocol import LAST_REQUESTS, RENEW_CODE, Offer, execute, from_line, offers_of, to_line
 from capsize.cluster.agent.spare_threads import run_in_thread
 from capsize.cluster.agent.unexpected_ends import ENDS, watch_threads
@@ -185,6 +188,16 @@ def main() -> None:
         attach(sys.argv[2])
         return
     config: dict[str, Any] = json.loads(sys.argv[1])
+    if not config.get("renews"):
+        serve(**config)
+    while (code := wait_for(fork(partial(serve, **config)))) == RENEW_CODE:
+        pass
+    sys.exit(code)
+
+
+def serve(**config: Any) -> NoReturn:
+    """Be an agent, until the end of this process."""
+    set_name("agent")
     os.umask(0o022)
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     signal.signal(signal.SIGHUP, signal.SIG_IGN)
@@ -202,5 +215,4 @@ def main() -> None:
     try:
         server.serve(sys.stdin.buffer)
     finally:
-        answers.close()
         os._exit(server.exit_code)

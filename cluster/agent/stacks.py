@@ -12,7 +12,7 @@ import subprocess
 import time
 from typing import BinaryIO
 
-from capsize.cluster.agent.host import TOOLS_ENV, RequestError, read_field
+from capsize.cluster.agent.host import RequestError, read_field, tools_env
 from capsize.cluster.agent.log_times import LogTimes
 from capsize.cluster.agent.polling import attempts, wait_until
 from capsize.cluster.agent.process import Process
@@ -112,9 +112,9 @@ def _read_dump(log: BinaryIO) -> bytes:
 def _beside(pid: int, command: list[str]) -> tuple[list[str], dict[str, str]]:
     """Return the arguments and the environment that run `command` where the process runs, such as in its image."""
     if not has_other_root(pid):
-        return [word.replace("{pid}", str(pid)) for word in command], TOOLS_ENV
+        return [word.replace("{pid}", str(pid)) for word in command], tools_env()
     env = environment_of(pid)
-    env["PATH"] = ":".join(filter(None, [env.get("PATH"), TOOLS_ENV["PATH"]]))
+    env["PATH"] = ":".join(filter(None, [env.get("PATH"), tools_env()["PATH"]]))
     enter = ["nsenter", f"--target={pid}", "--mount", "--uts", "--pid", "--root", "--wd", "--"]
     own_pid = read_field(f"/proc/{pid}/status", "NSpid")  # the pid as the process itself sees it
     return enter + [word.replace("{pid}", own_pid) for word in command], env

@@ -30,6 +30,7 @@ from capsize.cluster.agent.launch import command
 from capsize.cluster.agent.links.firewall import chain_of
 from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.agent.process_table import environment_of, process_inodes, runs
+from capsize.cluster.disk.fuse import unmount
 
 DETACHED_WITHIN_S = 15.0
 IMAGE = re.compile(r"^capsize-(?P<label>.+)-n\d+\.img( \(deleted\))?$")
@@ -183,10 +184,10 @@ def has_agent(root: str) -> bool:
 
 def remove_root(root: str) -> None:
     """Remove a folder with nodes; first unmount FUSE disks below it whose processes were killed."""
-    with contextlib.suppress(OSError, RequestError), open("/proc/self/mounts") as file:  # Linux only
+    with contextlib.suppress(OSError, subprocess.TimeoutExpired), open("/proc/self/mounts") as file:  # Linux only
         for mount_point, kind in [line.split(" ")[1:3] for line in file]:
             if kind == "fuse.capsize" and mount_point.replace("\\040", " ").startswith(f"{root}/"):
-                run(command("disk.mount", "--unmount", mount_point.replace("\\040", " ")))
+                unmount(mount_point.replace("\\040", " "))
     shutil.rmtree(root, ignore_errors=True)
 
 

@@ -37,7 +37,7 @@ import psutil
 from capsize.cluster.agent.connection import AgentConnection
 from capsize.cluster.agent.launch import command
 from capsize.cluster.agent.links.probes import send_token
-from capsize.cluster.agent.protocol import RENEW_CODE, begin
+from capsize.cluster.agent.protocol import begin
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.backends.cleanup import thaw_inside
 from capsize.cluster.backends.docker_engine import (
@@ -55,7 +55,7 @@ from capsize.cluster.backends.docker_engine import (
 from capsize.cluster.backends.docker_node import DockerNode
 from capsize.cluster.backends.docker_relay import Relay
 from capsize.cluster.backends.reuse import kept_hosts
-from capsize.cluster.backends.run_manifest import ProcessIdentity, RunManifest
+from capsize.cluster.backends.run_manifest import ProcessIdentity, RunManifest, marks_of
 from capsize.cluster.fetch.platforms import Platform, this_machine
 from capsize.cluster.network.callers import CONTROLLER
 from capsize.cluster.node import FIRST_PORT, Node, names_of
@@ -77,11 +77,8 @@ DISK_TRIES = 3
 """A busy engine fails now and then, with the same kind of error as one that cannot give a container this disk."""
 NO_LOG = {"type": "none"}
 """Else the engine would write everything that an agent or the relay sends to a file."""
-MAIN = (
-    f'while "$@"; code=$?; [ $code = {RENEW_CODE} ]; do :; done; '
-    f"[ $code = 0 ] || fsfreeze --unfreeze {ROOT}/disk 2>/dev/null"
-)
-"""Runs one agent after the other. A killed agent cannot thaw its disk, and a frozen one would stay."""
+MAIN = f'"$@" || fsfreeze --unfreeze {ROOT}/disk 2>/dev/null'
+"""Runs the parent of a container's agents. A killed agent cannot thaw its disk, and a frozen one would stay."""
 WRITABLE = ["/", "/dev/shm"]
 PORTS_PER_CLUSTER, PORT_TURNS = 50, 18
 """Clusters on the same hosts take turns with the numbers of `CLIENT_PORTS`, so that no old client reaches a new one."""
@@ -353,7 +350,7 @@ class DockerBackend(Backend):
         host = api.create_host_config(init=True, extra_hosts=addresses, **more)
         aliases = dict(zip(addresses, self._aliases, strict=False)).get(name)
         endpoint = api.create_endpoint_config(ipv4_address=addresses[name], aliases=aliases)
-        config = {"label": self.label, "node": name, "root": ROOT}
+        config = {"label": self.label, "node": name, "root": ROOT, "renews": True}
         argv = command("agent.server", json.dumps(config), python="python3", path=f"{ROOT}/agent")
         made = api.create_container(
             image,
@@ -361,7 +358,7 @@ class DockerBackend(Backend):
             name=container,
             hostname=name[:63],
             labels=self._labels(),
-            environment={"CAPSIZE_RUN": self.label, "CAPSIZE_OWNER": str(ProcessIdentity.this())},
+            environment=marks_of(self.label),
             stdin_open=True,
             host_config=host,
             networking_config=api.create_networking_config({self._network: endpoint}),

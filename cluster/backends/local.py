@@ -6,7 +6,6 @@ of the node's agent: other processes do not see it, and the kernel removes it af
 """
 
 import contextlib
-import json
 import os
 import secrets
 import shutil
@@ -21,16 +20,16 @@ from functools import cache
 from pathlib import Path
 from typing import IO, TYPE_CHECKING, Any, cast
 
-from capsize import version
 from capsize.cluster.agent.clocks import vdso_clock
 from capsize.cluster.agent.clocks.faketime import FaketimeClock
 from capsize.cluster.agent.connection import AgentConnection
-from capsize.cluster.agent.launch import command
 from capsize.cluster.agent.limits import ControlGroup
 from capsize.cluster.agent.links.probes import send_token
 from capsize.cluster.backends.backend import Backend
+from capsize.cluster.backends.fork_server import ForkServer
 from capsize.cluster.backends.ports import HOST, take_port
-from capsize.cluster.backends.run_manifest import ProcessIdentity, RunManifest
+from capsize.cluster.backends.reuse import kept_hosts
+from capsize.cluster.backends.run_manifest import RunManifest, marks_of
 from capsize.cluster.disk import sync_calls
 from capsize.cluster.disk.fuse import open_kernel, unmount
 from capsize.cluster.link_quality import LinkQuality
@@ -44,6 +43,7 @@ if TYPE_CHECKING:  # it imports asyncio, which takes long
 
 PROXY_HOST = "127.0.0.2"
 """Where the proxy listens for servers that cannot advertise another port than their own."""
+ENDED_WITHIN_S = 15.0
 SOCKET_PATH_BYTES = 103
 """The longest path of a Unix socket on macOS; Linux allows four bytes more."""
 SOCKET_NAME_BYTES = 32
@@ -169,7 +169,9 @@ class LocalBackend(Backend):
         self.settle_disk({"fuse": no_fuse, "ext4": _why_no_ext4() if disk == "ext4" or no_fuse else ""})
         self.miss_clocks(vdso_clock.why_not(), _why_no_clock())
         self.miss(_why_no_pressure(), "pressure")
-        self._children: list[subprocess.Popen[bytes]] = []
+        self._own_forks = ForkServer()
+        self._children: list[tuple[IO[bytes], AgentConnection]] = []
+        """The stdin of the proxy and of each agent, and its connection."""
         self._proxy: Proxy | None = None
         self._work: Path | None = None
         self._sockets: Path | None = None
@@ -179,9 +181,7 @@ class LocalBackend(Backend):
         try:
             self._work = self._new_folder()
             self._sockets = self._folder_for_sockets(self._work, self._manifest)
-            self._proxy = self._spawn(
-                "proxy", [sys.executable, "-m", "capsize.cluster.network.proxy", HOST], PYTHONPATH=_python_path()
-            )
+            self._proxy = self._spawn("proxy", "proxy", {"host": HOST, "controller": os.getpid()})
             names = names_of(count, first)
             for name in names:  # ports first, to fail before anything is created
                 self._number(f"{name}/peer")
@@ -219,8 +219,7 @@ class LocalBackend(Backend):
             "ends": True,
             "private": self.disk != "plain",
         }
-        argv = command("agent.server", json.dumps(config))
-        agent = self._spawn(name, argv, CAPSIZE_NODE=name)  # everything that it starts inherits the variable
+        agent = self._spawn(name, "agent", config, CAPSIZE_NODE=name)  # everything that it starts inherits the variable
         node = LocalNode(name, agent, str(root), HOST, lambda port: self._number(f"{name}/{port}"), self.why_no_disks)
         node.proxy = self._proxy
         node.port_names = self._port_names
@@ -231,36 +230,28 @@ class LocalBackend(Backend):
         self._create_disk(node)
         return node
 
-    def _spawn(self, name: str, argv: list[str], **more: str) -> Any:
-        """Start the proxy or an agent in a separate session, detached from the terminal; return its `Remote`."""
+    def _spawn(self, name: str, program: str, settings: Mapping[str, Any], **more: str) -> Any:
+        """Start the proxy or an agent, detached from the terminal; return its `Remote`."""
         assert self._work is not None
-        log = self._work / f"{name}.agent.log"
-        label = {"CAPSIZE_RUN": self.label, "CAPSIZE_OWNER": str(ProcessIdentity.this())}
-        with log.open("wb") as err:
-            child = subprocess.Popen(
-                argv,
-                stdin=subprocess.PIPE,
-                stdout=subprocess.PIPE,
-                stderr=err,
-                bufsize=0,
-                start_new_session=True,
-                cwd="/",
-                env={**os.environ, **label, **more},
-            )
-        with self._lock:
-            self._children.append(child)
+        log, kept = self._work / f"{name}.agent.log", kept_hosts()
+        forks = self._own_forks if kept is None else kept.forks
+        (stdin, requests), (answers, stdout) = _pipe(), _pipe()
+        with stdin, stdout, log.open("wb") as stderr:
+            stdio = [file.fileno() for file in (stdin, stdout, stderr)]
+            pid = forks.start(program, settings, {**marks_of(self.label), **more}, stdio)
         if self._manifest is not None:
-            self._manifest.record_process(child.pid)
-        assert child.stdin is not None
-        assert child.stdout is not None
-        return AgentConnection(
+            self._manifest.record_process(pid)
+        connection = AgentConnection(
             name,
-            _writer(child.stdin),
-            _lines(child.stdout),
-            lambda: _crash_output(child, log),
+            _writer(requests),
+            _lines(answers),
+            lambda: _crash_output(log),
             report_end=self._report_end,
-            part=Part.SERVICE if name == "proxy" else Part.STORAGE,
-        ).remote
+            part=Part.SERVICE if program == "proxy" else Part.STORAGE,
+        )
+        with self._lock:
+            self._children.append((requests, connection))
+        return connection.remote
 
     def _number(self, port: str) -> int:
         """Return the number of a node's named port, such as "n1/peer"; it never changes during a run."""
@@ -287,18 +278,14 @@ class LocalBackend(Backend):
     def destroy(self) -> Sequence[str]:
         """Close the agents' stdin, so that each heals, stops the system, unmounts and ends.
 
-        Then remove what agents have left because they were killed.
+        Then remove what is left: agents that hang, and what killed ones had made.
         """
         children, self._children = self._children, []
-        for child in children:
-            assert child.stdin is not None
-            with contextlib.suppress(OSError):
-                child.stdin.close()
-        for child in children:
-            try:
-                child.wait(15.0)
-            except subprocess.TimeoutExpired:
-                child.kill()
+        for requests, _ in children:
+            requests.close()
+        for _, connection in children:
+            connection.wait_gone(ENDED_WITHIN_S)
+        self._own_forks.close()
         self.nodes = ()
         return self._finish()
 
@@ -310,12 +297,6 @@ def _plain_files(folder: Path) -> list[Path] | None:
     except OSError:
         return None
     return paths if all(path.is_file() and not path.is_symlink() for path in paths) else None
-
-
-def _python_path() -> str:
-    """Return a PYTHONPATH that contains this package."""
-    here = str(Path(version.__file__).parent.parent)
-    return os.pathsep.join(filter(None, [here, os.environ.get("PYTHONPATH")]))
 
 
 def _why_no_ext4() -> str:
@@ -386,12 +367,17 @@ def _writer(pipe: IO[bytes]) -> Callable[[bytes], None]:
     return send
 
 
+def _pipe() -> tuple[IO[bytes], IO[bytes]]:
+    reading, writing = os.pipe()
+    return os.fdopen(reading, "rb"), os.fdopen(writing, "wb", buffering=0)
+
+
 def _lines(pipe: IO[bytes]) -> Iterator[bytes]:
-    with pipe, os.fdopen(os.dup(pipe.fileno()), "rb") as buffered:
-        yield from buffered
+    with pipe:
+        yield from pipe
 
 
-def _crash_output(child: subprocess.Popen[bytes], log: Path) -> str:
+def _crash_output(log: Path) -> str:
     with contextlib.suppress(OSError, IndexError):
         return log.read_text(errors="replace").strip().splitlines()[-1]
-    return f"exit code {child.poll()}"
+    return "without an error, as after a kill"

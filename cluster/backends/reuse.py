@@ -1,6 +1,6 @@
-"""Keeps the hosts of a cluster for the next cluster of this process.
+"""Keeps what the next cluster of this process can use again: Docker's containers, and the parent of local hosts.
 
-Only Docker's hosts are kept: containers take seconds to make and remove, while local hosts are just processes.
+Agents, disks and the proxy are never kept. Each cluster gets new ones, as forks of a process that only waits.
 """
 
 import contextlib
@@ -9,6 +9,7 @@ import threading
 from collections.abc import Generator, Hashable
 
 from capsize.cluster.backends.backend import Backend
+from capsize.cluster.backends.fork_server import ForkServer
 
 log = logging.getLogger(__name__)
 
@@ -20,6 +21,7 @@ class KeptHosts:
     """Backends whose hosts wait for a cluster, by their kind. Safe from any thread."""
 
     def __init__(self) -> None:
+        self.forks = ForkServer()
         self._idle: dict[Hashable, Backend] = {}
         self._unfit: set[Hashable] = set()
         self._is_closed = False
@@ -52,6 +54,7 @@ class KeptHosts:
         with self._lock:
             idle, self._idle, self._is_closed = self._idle, {}, True
         _remove(list(idle.values()))
+        self.forks.close()
 
 
 def _remove(holders: list[Backend]) -> None:

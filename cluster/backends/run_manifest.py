@@ -130,6 +130,11 @@ class ProcessIdentity:
         return self.here() and not self.alive()
 
 
+def marks_of(label: str) -> dict[str, str]:
+    """Return the variables by which `cleanup` finds the processes of a run that belongs to this process."""
+    return {"CAPSIZE_RUN": label, "CAPSIZE_OWNER": str(ProcessIdentity.this())}
+
+
 def _hidden(pid: int) -> bool:
     """Return whether a process exists that /proc hides, because it belongs to another user (hidepid)."""
     try:

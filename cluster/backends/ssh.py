@@ -24,7 +24,7 @@ from capsize.cluster.agent.launch import command
 from capsize.cluster.agent.protocol import begin
 from capsize.cluster.backends.backend import AUTO_DISKS, Backend
 from capsize.cluster.backends.nodes_file import Host
-from capsize.cluster.backends.run_manifest import ProcessIdentity, RunManifest
+from capsize.cluster.backends.run_manifest import RunManifest, marks_of
 from capsize.cluster.backends.ssh_cleanup import sweep_hosts
 from capsize.cluster.backends.ssh_connection import (
     CONNECT_S,
@@ -121,7 +121,7 @@ class SshBackend(Backend):
             "waits_s": WAITS_S,
         }
         put_agent(client, where, root)
-        variables = ["env", f"CAPSIZE_RUN={self.label}", f"CAPSIZE_OWNER={ProcessIdentity.this()}"]  # for `cleanup`
+        variables = ["env", *(f"{name}={value}" for name, value in marks_of(self.label).items())]
 
         def start(*arguments: str) -> str:
             argv = command("agent.server", *arguments, python="python3", path=f"{root}/{ARCHIVE}")

@@ -1,14 +1,10 @@
-"""Syncs mapped files for `sync()` and `syncfs()`: a FUSE disk sees their changes only when the kernel sends them.
-
-As a program it syncs the files in its arguments. The agent cannot do that itself, because it must not wait for a disk.
-"""
+"""Syncs mapped files for `sync()` and `syncfs()`: a FUSE disk sees their changes only when the kernel sends them."""
 # ruff: noqa: PTH123 (paths are strings here)
 
 from __future__ import annotations
 
 import contextlib
 import os
-import sys
 from collections.abc import Iterable
 
 
@@ -25,13 +21,13 @@ def mapped_inodes(pids: Iterable[int], device: int) -> list[int]:
     return sorted(inodes)
 
 
-def main() -> None:
-    """Exit with the error number of a failed fsync, or 0."""
+def sync_files(paths: Iterable[str]) -> int:
+    """Return the error number of a failed fsync, or 0. It runs in a fork: the agent must not wait for a disk."""
     problem = 0
-    for path in sys.argv[1:]:
+    for path in paths:
         try:
             with contextlib.suppress(FileNotFoundError), open(path, "rb") as file:
                 os.fsync(file.fileno())
         except OSError as error:
             problem = error.errno or problem
-    sys.exit(problem)
+    return problem

@@ -16,7 +16,6 @@ down, and keep their bytes and order, as with TCP: lost or corrupted data arrive
 
 import asyncio
 import contextlib
-import os
 import resource
 import socket
 import sys
@@ -194,10 +193,10 @@ class Datagrams:
 class Proxy:
     """All flows of one run."""
 
-    def __init__(self, host: str) -> None:
+    def __init__(self, host: str, controller: int) -> None:
         self.host = host
         self.flows: dict[tuple[str, str], Flow] = {}
-        self.callers = Callers(controller=os.getppid())
+        self.callers = Callers(controller)
         self.listeners: dict[tuple[Endpoint, Endpoint], Listener] = {}
         self.datagrams: dict[tuple[str, str, int], Datagrams] = {}
         self.router: Router | None = None
@@ -309,24 +308,20 @@ class Proxy:
         }
 
 
-async def serve(host: str) -> None:
+async def _answer_requests(proxy: Proxy) -> None:
     loop = asyncio.get_running_loop()
     requests = asyncio.StreamReader(limit=1 << 20)
     await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(requests), sys.stdin)
-    proxy = Proxy(host)
     while line := await requests.readline():
         sys.stdout.buffer.write(execute(proxy, from_line(line)))
         sys.stdout.buffer.flush()
 
 
-def main() -> None:
+def serve(host: str, controller: int) -> None:
+    """Be the proxy on the address `host`, for the controller with this pid."""
     most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     wanted = MAX_FILES_ON_MACOS if most == resource.RLIM_INFINITY else most
     with contextlib.suppress(ValueError, OSError):
         resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, most))  # each connection needs two files
     with asyncio.Runner(loop_factory=lambda: asyncio.SelectorEventLoop(ForwardingSelector())) as runner:
-        runner.run(serve(sys.argv[1] if len(sys.argv) > 1 else "127.0.0.1"))
-
-
-if __name__ == "__main__":
-    main()
+        runner.run(_answer_requests(Proxy(host, controller)))

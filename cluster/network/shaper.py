@@ -19,10 +19,10 @@ import random
 import select
 import socket
 import struct
-import sys
 import time
 from typing import Any
 
+from capsize.cluster.agent.launch import set_name
 from capsize.cluster.agent.protocol import execute, from_line, request, to_line
 
 QUEUE = 7199
@@ -234,9 +234,12 @@ class Shaper:
                     os.write(1, execute(self, from_line(line)))
 
 
-def main() -> None:
+def serve() -> int:
+    """Be the shaper's process; return its exit code."""
+    set_name("shaper")
     try:
         Shaper().serve()
     except OSError as error:
         os.write(1, to_line({"ok": False, "error": str(error)}))
-        sys.exit(1)
+        return 1
+    return 0

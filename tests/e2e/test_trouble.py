@@ -111,15 +111,15 @@ def test_logs_that_fill_the_store_do_not_cost_the_verdict(tmp_path: Path) -> Non
 @pytest.mark.parametrize(
     ("program", "reason"),
     [
-        pytest.param("disk.mount", "the process behind the data disk ended", marks=pytest.mark.fuse),
-        pytest.param("agent.server", "the agent is gone", marks=pytest.mark.long),
-        pytest.param("network.proxy", "proxy: the agent is gone", marks=pytest.mark.long),
+        pytest.param("capsize-disk", "the process behind the data disk ended", marks=pytest.mark.fuse),
+        pytest.param("capsize-agent", "the agent is gone", marks=pytest.mark.long),
+        pytest.param("capsize-proxy", "proxy: the agent is gone", marks=pytest.mark.long),
     ],
 )
 def test_a_killed_process_of_capsize_makes_the_run_unknown(tmp_path: Path, program: str, reason: str) -> None:
-    disk = "fuse" if program == "disk.mount" else "plain"
+    disk = "fuse" if program == "capsize-disk" else "plain"
     run, history = start(tmp_path, f"{RUN} system.toml -t 60 --disk {disk}"), tmp_path / "store/latest/history.jsonl"
     assert wait_until(lambda: history.exists() and history.read_text().count('"ok"') > 10, 120.0)
     family = psutil.Process(run.pid).children(recursive=True)
-    next(process for process in family if program in " ".join(process.cmdline())).kill()
+    next(process for process in family if process.name() == program).kill()
     assert reason in finish(run, 2)

@@ -15,7 +15,7 @@ import threading
 import time
 
 from capsize.cluster.agent.clocks.programs import why_not_preloaded
-from capsize.cluster.agent.host import TOOLS_ENV, RequestError, opened, read_text, write_text
+from capsize.cluster.agent.host import RequestError, opened, read_text, tools_env, write_text
 from capsize.cluster.agent.process_table import runs
 from capsize.cluster.agent.results import ClockReading, count_steps
 
@@ -166,7 +166,7 @@ class FaketimeClock:
             stdout=subprocess.PIPE,
             bufsize=0,
             cwd="/",
-            env={**TOOLS_ENV, **env},
+            env={**tools_env(), **env},
         )
         self.reading_as = pid, reader
         self.read_once(reader)

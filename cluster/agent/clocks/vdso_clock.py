@@ -23,7 +23,7 @@ from capsize.cluster.agent.clocks.deadlines import Deadlines
 from capsize.cluster.agent.clocks.offsets import REALTIME, SharedOffsets
 from capsize.cluster.agent.clocks.tracee import AT_EXEC, TRACE_EXEC, Tracee
 from capsize.cluster.agent.disks.fuse import FuseDisk
-from capsize.cluster.agent.host import TOOLS_ENV
+from capsize.cluster.agent.host import tools_env
 from capsize.cluster.agent.results import ClockReading, count_steps
 from capsize.cluster.disk import sync_calls
 
@@ -55,7 +55,7 @@ def why_not() -> str:
 
 
 def _trace_a_child() -> None:
-    with subprocess.Popen(["cat"], stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, env=TOOLS_ENV) as child:
+    with subprocess.Popen(["cat"], stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, env=tools_env()) as child:
         tracee = Tracee(child.pid)
         tracee.interrupt()
         tracee.wait()

@@ -11,7 +11,8 @@ import time
 from collections.abc import Generator
 from typing import Any
 
-from capsize.cluster.agent.host import TOOLS_ENV, RequestError
+from capsize.cluster.agent.host import RequestError, tools_env
+from capsize.cluster.agent.launch import Helper
 from capsize.cluster.agent.process import Process
 from capsize.cluster.agent.protocol import request
 from capsize.cluster.agent.results import DiskProbe, HeldOperation, PowerCut, ReachedPoint
@@ -40,7 +41,7 @@ class Disk:
         self.uploads: set[str] = set()
         """The files that capsize has written."""
         self.probes: list[subprocess.Popen[bytes]] = []
-        self.process: subprocess.Popen[bytes] | None = None
+        self.helper: Helper | None = None
         """The process that serves the file system, if it is ours (FUSE)."""
 
     @property
@@ -288,7 +289,7 @@ class Disk:
             stdin=subprocess.DEVNULL,
             stdout=subprocess.DEVNULL,
             stderr=subprocess.PIPE,
-            env=TOOLS_ENV,
+            env=tools_env(),
             cwd="/",
         )
         try:

@@ -5,27 +5,24 @@ from __future__ import annotations
 
 import contextlib
 import errno
-import json
 import os
 import signal
-import subprocess
 import threading
 import time
 from collections.abc import Generator
-from typing import TYPE_CHECKING, Any
+from functools import partial
+from typing import Any
 
 from capsize.cluster.agent.disks.base import NO_DISK, UNMOUNTED_WITHIN_S, Disk
-from capsize.cluster.agent.host import RequestError, run
-from capsize.cluster.agent.launch import Helper, command
+from capsize.cluster.agent.host import RequestError
+from capsize.cluster.agent.launch import Helper, fork, wait_for
 from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.agent.process import Process
 from capsize.cluster.agent.results import HeldOperation, ReachedPoint
 from capsize.cluster.agent.unexpected_ends import STORAGE
-from capsize.cluster.disk import sync_calls
-from capsize.cluster.disk.mapped_files import mapped_inodes
-
-if TYPE_CHECKING:
-    from capsize.cluster.disk.mount import FileSystem
+from capsize.cluster.disk import fuse, mount, sync_calls
+from capsize.cluster.disk.mapped_files import mapped_inodes, sync_files
+from capsize.cluster.disk.mount import FileSystem
 
 OWN_KILL = -1
 """Stands for the fault when the agent itself arms crash points."""
@@ -42,7 +39,6 @@ class FuseDisk(Disk):
             "source": source,
             "log": os.path.join(root, "log", "disk.jsonl"),
         }
-        self.helper: Helper | None = None
         self.filled = False
         self.armed: set[int] = set()
         """The faults that wait for crash points."""
@@ -53,7 +49,7 @@ class FuseDisk(Disk):
 
     @property
     def mounted(self) -> bool:
-        return self.process is not None and self.process.poll() is None
+        return self.helper is not None and self.helper.code is None
 
     @property
     def full(self) -> bool:
@@ -93,28 +89,27 @@ class FuseDisk(Disk):
         if not inodes:
             return 0
         paths = [os.path.join(self.mount_point, path) for path in self.file_system.paths(inodes)]
-        return subprocess.call(command("disk.mapped_files", *paths), stdin=subprocess.DEVNULL, cwd="/")
+        return wait_for(fork(partial(sync_files, paths)))
 
     def create(self) -> dict[str, str]:
         if why := sync_calls.why_not():  # a server that uses them would be blamed for losing data that it had synced
             raise RequestError(f"sync() and syncfs() cannot be intercepted here: {why}")
         ringing, bell = os.pipe()
-        argv = command("disk.mount", json.dumps({**self.config, "bell": bell}))
-        self.helper = Helper("the process behind the data disk", argv, (bell,), part=STORAGE)
+        main = partial(mount.serve, **self.config)
+        self.helper = Helper("the process behind the data disk", main, (bell,), part=STORAGE)
         os.close(bell)
-        self.process = self.helper.process
-        threading.Thread(target=self.watch, args=(self.process, ringing), daemon=True).start()
+        threading.Thread(target=self.watch, args=(self.helper, ringing), daemon=True).start()
         self.mount()
         return {}
 
-    def watch(self, process: subprocess.Popen[bytes], ringing: int) -> None:
+    def watch(self, helper: Helper, ringing: int) -> None:
         """Announce each halt until the disk's process ends. If it was killed, remove the dead mount."""
         while os.read(ringing, 64):
             with self.halts:
                 self.halts.notify_all()
         os.close(ringing)
-        if process.wait():
-            run(command("disk.mount", "--unmount", self.mount_point))
+        if helper.wait():
+            fuse.unmount(self.mount_point)
 
     def mount(self) -> None:
         try:
@@ -125,18 +120,9 @@ class FuseDisk(Disk):
 
     def unmount(self) -> None:
         """End the process that serves the disk; it unmounts, and system calls that wait for the disk fail."""
-        if self.process is None or self.helper is None:
-            return
-        self.helper.may_end = True
-        assert self.process.stdin is not None
-        with contextlib.suppress(OSError):
-            self.process.stdin.close()
-        try:
-            self.process.wait(UNMOUNTED_WITHIN_S)
-        except subprocess.TimeoutExpired:
-            self.process.kill()
-            self.process.wait()
-        self.process = self.helper = None
+        if self.helper is not None:
+            self.helper.end(UNMOUNTED_WITHIN_S)
+            self.helper = None
 
     def freeze(self) -> None:
         self.file_system.freeze()

@@ -7,9 +7,10 @@ import zlib
 from typing import Any
 
 from capsize.cluster.agent.host import RequestError, run
-from capsize.cluster.agent.launch import Helper, command
+from capsize.cluster.agent.launch import Helper
 from capsize.cluster.agent.listeners import connections
 from capsize.cluster.agent.protocol import request
+from capsize.cluster.network import shaper
 
 SHAPER_QUEUE = 7199
 
@@ -101,8 +102,8 @@ class Firewall:
     def shape(self, shapes: dict[str, dict[str, Any]], seed: int) -> None:
         """Delay, lose or damage packets from these senders; if the shaper fails, no rule is changed."""
         if shapes or self.shaper is not None:
-            if self.shaper is None or self.shaper.process.poll() is not None:
-                self.shaper = Helper("the shaper", command("network.shaper"))
+            if self.shaper is None or self.shaper.code is not None:
+                self.shaper = Helper("the shaper", shaper.serve)
             try:
                 self.shaper.remote.set(shapes, seed)
             except RequestError as error:
@@ -142,9 +143,7 @@ class Firewall:
     def remove(self) -> None:
         """Remove the chain and the jump to it."""
         if self.shaper is not None:
-            self.shaper.may_end = True
-            self.shaper.process.kill()
-            self.shaper.process.wait()
+            self.shaper.end(0.0)
             self.shaper = None
         if self.ready:
             run(["iptables", "-w", "-D", "INPUT", "-j", self.chain])

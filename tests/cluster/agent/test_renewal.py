@@ -14,7 +14,8 @@ from capsize.errors import BackendError
 
 @pytest.mark.parametrize("disk", ["plain", pytest.param("fuse", marks=[pytest.mark.fuse, pytest.mark.slow])])
 def test_the_next_agent_has_no_process_no_files_and_no_old_connection(tmp_path, disk):
-    argv = command("agent.server", json.dumps({"label": "test-renewal", "node": "n1", "root": str(tmp_path)}))
+    config = {"label": "test-renewal", "node": "n1", "root": str(tmp_path), "renews": True}
+    argv = command("agent.server", json.dumps(config))
     ends = []
     with subprocess.Popen(
         ["sh", "-c", MAIN, "agent", *argv], stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0

@@ -1,6 +1,7 @@
 """An agent reports the end of its threads and helper processes."""
 
-import sys
+import os
+import signal
 import threading
 
 import pytest
@@ -17,11 +18,8 @@ def without_ends_of_other_tests():
 
 
 def test_only_a_helper_that_may_not_end_is_reported():
-    for name, may_end in (("the first", True), ("the second", False)):
-        helper = Helper(name, [sys.executable, "-c", "input()"], part=STORAGE)
-        helper.may_end = may_end
-        with helper.process:
-            helper.process.kill()
+    Helper("the first", signal.pause, part=STORAGE).end(0.0)
+    os.kill(Helper("the second", signal.pause, part=STORAGE).pid, signal.SIGKILL)
     assert ENDS.get(timeout=30) == (Part.STORAGE, "the second ended with code -9")
     assert ENDS.empty()
 

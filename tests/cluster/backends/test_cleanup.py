@@ -130,7 +130,7 @@ def test_a_disk_process_that_is_killed_lets_go_of_whoever_hangs_in_it_and_the_sy
         node.disk.freeze()
         assert node.disk.probe(wait_s=0.2).outcome == "stalled"
         agent = psutil.Process(int(backend.nodes[0].run(["sh", "-c", "echo $PPID"]).out))
-        (disk,) = (child for child in agent.children() if "cluster.disk.mount" in str(child.cmdline()))
+        (disk,) = (child for child in agent.children() if child.name() == "capsize-disk")
         disk.kill()
         assert node.kill(wait_s=60.0)
         assert wait_until(lambda: not is_running(disk.pid), 60.0)

@@ -1,19 +1,37 @@
 """A cluster takes the hosts of an earlier one only if that has passed, and has left nothing on them."""
 
+import contextlib
 import itertools
 import os
+import signal
+import socket
+import time
 from unittest.mock import Mock
 
+import psutil
 import pytest
 
+from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.backends.docker import DockerBackend
 from capsize.cluster.backends.docker_engine import RUN_LABEL, connect
+from capsize.cluster.backends.local import LocalBackend
 from capsize.cluster.backends.reuse import keeping_hosts, kept_hosts
 from capsize.cluster.backends.run_manifest import run_manifests
+from capsize.cluster.link_quality import LinkQuality
 from capsize.cluster.node import Command
 
 LABEL = f"test-reuse-{os.getpid()}"
 NUMBERS = itertools.count()
+YEAR_S = 365 * 86400.0
+FORKED_WITHOUT_EXEC = 0x40
+"""PF_FORKNOEXEC, among the flags in /proc/PID/stat."""
+TIME_SERVER = """
+import socket, sys, time
+server = socket.create_server((sys.argv[1], int(sys.argv[2])))
+connection = server.accept()[0]
+connection.sendall(str(time.time()).encode())
+time.sleep(600)
+"""
 
 
 def test_the_oldest_hosts_make_room_and_the_end_of_the_block_removes_all():
@@ -34,37 +52,75 @@ def create():
     """Creates two nodes within `keeping_hosts`; afterwards, nothing may be left."""
     backends = []
 
-    def create():
-        backends.append(DockerBackend(f"{LABEL}-{next(NUMBERS)}"))
+    def create(kind=DockerBackend):
+        backends.append(kind(f"{LABEL}-{next(NUMBERS)}", disk="fuse"))
         return backends[-1], backends[-1].create(2)
 
+    children = set(psutil.Process().children())
     with keeping_hosts():
         yield create
         for backend in backends:
             backend.destroy()
-    containers = connect().api.containers(all=True, filters={"label": RUN_LABEL})
-    labels = [each["Labels"][RUN_LABEL] for each in containers] + [each.label for each in run_manifests()]
+    assert set(psutil.Process().children()) <= children
+    labels = [each.label for each in run_manifests()]
+    if isinstance(backends[0], DockerBackend):
+        containers = connect().api.containers(all=True, filters={"label": RUN_LABEL})
+        labels += [each["Labels"][RUN_LABEL] for each in containers]
     assert not [label for label in labels if label.startswith(f"{LABEL}-")]
 
 
-@pytest.mark.docker
+def serve_time(node):
+    """Start a server, and return a connection on which it has sent its time, and how far that is ahead."""
+    node.start(Command((node.python, "-Sc", TIME_SERVER, *map(str, node.listen("peer")))))
+    assert wait_until(lambda: node.agent.listeners(), 60.0)
+    connection = socket.create_connection(node.reach("peer", frm=node), 60.0)
+    return connection, float(connection.recv(100)) - time.time()
+
+
+def lineage(node):
+    """Return the parent of a node's agent, and whether the agent and its disk are forks without an exec."""
+    agent, *children = node.run(["sh", "-c", "cat /proc/$PPID/stat; cat /proc/[0-9]*/stat"]).out.splitlines()
+    pid, _, _, parent = agent.split()[:4]
+    (disk,) = (stat for stat in children if stat.split()[1:4:2] == ["(capsize-disk)", pid])
+    return parent, all(int(stat.split()[8]) & FORKED_WITHOUT_EXEC for stat in (agent, disk))
+
+
 @pytest.mark.slow
-def test_the_next_cluster_gets_the_containers_without_their_data_faults_and_ports(create):
-    backend, (one, two) = create()
-    port = one.listen("peer")
+@pytest.mark.parametrize(
+    "kind", [pytest.param(LocalBackend, marks=pytest.mark.fuse), pytest.param(DockerBackend, marks=pytest.mark.docker)]
+)
+def test_the_next_cluster_is_forked_without_the_data_faults_connections_and_clocks_of_the_last(create, kind):
+    backend, (one, two) = create(kind)
+    parent, port = lineage(one)[0], one.listen("peer")
+    one.prepare(frozenset({"clock"}))
+    one.agent.clock.set(YEAR_S)
+    connection, ahead_s = serve_time(one)
+    assert ahead_s > YEAR_S / 2
     one.upload(b"old", f"{one.data_dir}/state")
-    one.start(Command(("sleep", "600")))
+    one.upload(b"old", f"{one.install_dir}/program")
     two.drop_from([one])
+    one.shape_from([(two, LinkQuality(loss=1.0))])
+    two.disk.fail_fsyncs(100)
+    two.disk.fill()
     one.disk.freeze()
+    one.signal(signal.SIGSTOP)
     backend.has_passed = True
     assert not backend.destroy()
 
-    backend, (first, second) = create()
-    assert (first.container, second.container) == (one.container, two.container)
+    backend, (first, second) = create(kind)
+    assert lineage(first) == (parent, True)
+    assert getattr(first, "container", None) == getattr(one, "container", None)
+    with connection, contextlib.suppress(ConnectionResetError):
+        assert connection.recv(100) == b""
     assert first.listen("peer") != port
-    assert first.run(["find", first.data_dir, "-type", "f"]).out == ""
+    assert first.run(["find", first.data_dir, first.install_dir, "-type", "f"]).out == ""
     assert first.process().pid is None
-    assert not second.blocked_from(first)
+    connection, ahead_s = serve_time(first)
+    connection.close()
+    assert ahead_s < YEAR_S / 2
+    assert [node.disk.probe(wait_s=60.0).outcome for node in (first, second)] == ["done", "done"]
+    assert first.hears(second.name, second.agent.probes.send, wait_s=60.0)
+    assert second.hears(first.name, first.agent.probes.send, wait_s=60.0)
     second.drop_from([first])
     assert second.blocked_from(first)
     backend.has_passed = True

@@ -23,9 +23,10 @@ pytestmark = [pytest.mark.slow, pytest.mark.realtime]
 
 SHORT_S = 0.15
 ALL_FROM_N1 = """
+import os
 from capsize.cluster.network import callers, proxy
 callers.Callers.name = lambda self, end: "n1"
-proxy.main()
+proxy.serve("127.0.0.1", os.getppid())
 """
 """Who calls is looked up in test_callers.py."""
 
@@ -250,7 +251,7 @@ def test_a_link_to_a_port_where_nobody_listens_ends_the_connection(proxy: Proxy)
 
 
 def test_a_connection_waits_for_a_port_that_a_running_node_opens_late(server: socket.socket) -> None:
-    patient = ALL_FROM_N1.replace("proxy.main()", "proxy.LATE_PORT_S = 60.0\nproxy.main()")
+    patient = ALL_FROM_N1.replace("proxy.serve(", "proxy.LATE_PORT_S = 60.0\nproxy.serve(")
     with running(patient) as proxy, socket.socket() as late:
         late.bind(("127.0.0.1", 0))
         late.settimeout(60.0)
