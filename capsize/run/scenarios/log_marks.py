@@ -24,6 +24,8 @@ It is usually over 0.7, but batches change some bytes. Without the entries it is
 """
 MIN_WINDOW_BYTES, WINDOW_BYTES_PER_MARK = 8192, 4
 """Only marks that are close together count. Hundreds of later entries would repeat too many, but far apart."""
+FAMILIAR_FROM = 0.25
+"""A node's log is understood if it repeats earlier bytes more than this share as often as the marked entries did."""
 PADDING = re.compile(rb"\0{16,}")
 
 
@@ -34,19 +36,24 @@ class LogMarks:
     by_kind: Mapping[str, Set[bytes]]
     lengths: Mapping[str, int]
     """For each kind, the most bytes that a node has written for these entries, without padding."""
+    usual: Mapping[str, tuple[Set[bytes], float]]
+    """For each kind, the pieces of the earlier entries, and the share of the marked entries that consists of them."""
 
     @classmethod
     def of(cls, earlier: Sequence[Mapping[str, bytes]], later: Sequence[Mapping[str, bytes]]) -> LogMarks | None:
         """Return the marks of the entries between two looks at the same nodes; None if they have left too few."""
         by_kind: dict[str, Set[bytes]] = {}
         lengths: dict[str, int] = {}
+        usual: dict[str, tuple[Set[bytes], float]] = {}
         for kind in set(later[0]).intersection(*earlier, *later):
             new = [after[kind][len(before[kind]) :] for before, after in zip(earlier, later, strict=True)]
             common = _pieces(new[0]).intersection(*map(_pieces, new[1:]))
-            marks = common.difference(*(_pieces(before[kind]) for before in earlier))
+            known = set[bytes]().union(*(_pieces(before[kind]) for before in earlier))
+            marks = common - known
             if len(marks) >= MIN_MARKS:
                 by_kind[kind], lengths[kind] = marks, max(len(_without_padding(data)) for data in new)
-        return cls(by_kind, lengths) if by_kind else None
+                usual[kind] = known, min(_share_of(known, _without_padding(data)) for data in new)
+        return cls(by_kind, lengths, usual) if by_kind else None
 
     def share_in(self, written: Mapping[str, bytes]) -> float | None:
         """Return the largest share of the marks that one kind of file has; None if its bytes are not known."""
@@ -58,10 +65,18 @@ class LogMarks:
         )
 
     def were_appended(self, written: Mapping[str, bytes]) -> bool | None:
-        """Return whether these bytes have the marked entries; None if they are not all known."""
+        """Return whether these bytes have the marked entries; None if they are not all known, or could hide them."""
         share = self.share_in(written)
         log.info("share of the marks of the missed entries that the node has written: %s", share)
-        return None if share is None else share >= APPENDED_FROM
+        if share is None or (share < APPENDED_FROM and all(self._may_hide(kind, written) for kind in self.by_kind)):
+            return None
+        return share >= APPENDED_FROM
+
+    def _may_hide(self, kind: str, written: Mapping[str, bytes]) -> bool:
+        """Return whether a node began with many bytes that do not look like entries, such as a compressed batch."""
+        (known, usual_share), length = self.usual[kind], self.lengths[kind]
+        first = _without_padding(written[kind])[: 2 * length]
+        return 4 * len(first) > length and _share_of(known, first) <= FAMILIAR_FROM * usual_share
 
 
 def written_by(node: Node, kinds: Iterable[str]) -> dict[str, bytes]:
@@ -71,6 +86,11 @@ def written_by(node: Node, kinds: Iterable[str]) -> dict[str, bytes]:
 
 def _without_padding(data: bytes) -> bytes:
     return PADDING.sub(b"\0", data)
+
+
+def _share_of(pieces: Set[bytes], data: bytes) -> float:
+    """Return the share of the data's positions at which one of the pieces begins."""
+    return sum(data[start : start + MARK_BYTES] in pieces for start in range(len(data))) / max(1, len(data))
 
 
 def _most_together(marks: Set[bytes], length: int, data: bytes) -> int:

@@ -59,6 +59,16 @@ def test_a_snapshot_inside_the_log_and_later_entries_are_not_the_missed_entries(
     assert marks_of(encode).were_appended({"log": state + encode(4, LATER)}) is False
 
 
+@pytest.mark.parametrize("level", [1, 9])
+def test_a_compressed_batch_may_hold_the_missed_entries(level):
+    def compressed(node, indexes):
+        return zlib.compress(lines(node, indexes), level if len(indexes) > 1 else 0)
+
+    marks = marks_of(compressed)
+    assert marks.were_appended({"log": compressed(3, range(80, 130))}) is None
+    assert marks.were_appended({"log": compressed(3, range(130, 132))}) is False, "it is too short for that"
+
+
 def test_encrypted_logs_have_no_marks():
     assert marks_of(encrypted) is None
 
@@ -73,7 +83,7 @@ def test_some_of_the_entries_rule_a_snapshot_out():
 
 def test_many_later_entries_that_repeat_parts_of_the_missed_ones_are_not_those():
     marks = marks_of(lines)
-    repeats = b"".join(mark + os.urandom(500) for mark in marks.by_kind["log"])
+    repeats = lines(3, LATER) + b"".join(os.urandom(500) + mark for mark in marks.by_kind["log"])
     assert marks.were_appended({"log": repeats}) is False
     assert marks.were_appended({"log": lines(3, MARKED) + repeats}) is True
 
