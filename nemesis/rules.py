@@ -225,9 +225,12 @@ RULES: tuple[Rule, ...] = (
     Rule(
         "commit-only-grows",
         "commitment",
-        "The commit index of a running node never decreases.",
+        "A node takes back nothing that it has applied, even if a new leader knows of fewer commits.",
         "Figure 2",
-        (Caught("commit.regress", "new-leader:lower-commit"),),
+        (
+            Uncaught("commit.regress", "It is harmless: Raft's TLA+ specification lets that index fall, too."),
+            Caught("apply.again_after_lower_commit", "new-leader:lower-commit"),
+        ),
     ),
     Rule(
         "apply-committed",

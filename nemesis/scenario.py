@@ -428,6 +428,7 @@ SCENARIOS: Mapping[str, type[Scenario]] = dict(
             "partition",
             "shape",
             takes_quorum=True,
+            workload="append",
         ),
         _scenario(
             "failing-disk:write",

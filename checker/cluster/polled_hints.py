@@ -262,7 +262,8 @@ class Era:
                 f"{node} reported at {seconds(status.time_ns)} that its {index.replace('_', ' ')} is "
                 f"{status.line.get(index)}, after it had reported {before}; no restart is recorded in between.",
             )
-            hint = Hint("commit-went-back", node, because, (last, status), UNREPEATED)
+            # Raft's TLA+ specification lets a follower adopt a leader's lower commit index.
+            hint = Hint("commit-went-back", node, because, (last, status), UNREPEATED, is_note=index == "commit_index")
             for earlier, again in pairwise(answers[number:]):
                 if self._is_lower_again(status, again, index, before) and not _may_follow_snapshot(
                     earlier, again, index

@@ -5,7 +5,7 @@
     term-forgotten              a node led a term and was later in an earlier one, although a leader has its term and
                                 its vote on stable storage (Figure 2: currentTerm, votedFor)
     term-went-back              the term decreased although the process kept running
-    commit-went-back            commit or applied index decreased although the process kept running (§5.3)
+    commit-went-back            the applied index decreased although the process kept running (§5.3)
     applied-below-snapshot      the applied index fell below the node's own snapshot, and stayed there
     apply-stalled               the applied index stayed behind entries that the node knew to be committed
     committed-entries-dropped   a restart took committed entries from the node's log

@@ -1,14 +1,17 @@
 """When a majority of the voters was connected and running, and by when it had to serve, from the recorded faults.
 
 Only faults with one steady effect are understood: nodes are down or paused, links are cut, disks are stalled. While any
-other fault is active, and while a fault begins or ends, nothing is known, so there is no period.
+other fault is active, and while a fault begins or ends, nothing is known, so there is no period. Neither is
+there one while only a voter that never stands could win an election.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import cached_property
 from itertools import combinations, pairwise
 
 from capsize.checker.liveness.limits import PARTIAL_PARTITION, SLOWER_RESTART, STALLED_DISK, Limits, merge_spans, ns
+from capsize.checker.liveness.passive_voters import Candidates
 from capsize.checker.liveness.vitals import Vitals
 from capsize.history.cluster.node_status import LETTERS
 from capsize.history.cluster.roster import Roster
@@ -69,7 +72,6 @@ class Majorities:
         self._crashes = [(line.time_ns, str(line.value.get("node"))) for line in timeline.lines("crash")]
         self._unknown = [span for fault in self._faults for span in _unknown_times(fault)]
         self._unknown += [(time_ns - NOTICED_NS, time_ns) for time_ns, _ in self._crashes]
-        self._unknown += _waits_for_passive_voters(timeline)
         self._edges = {0, *self.roster.changes_ns, *(edge for span in self._unknown for edge in span)}
 
     def periods(self, end_ns: int, min_ns: int = 0) -> list[Period]:
@@ -162,30 +164,35 @@ class Majorities:
                 conditions.add(PARTIAL_PARTITION)
             if other in stalled:
                 conditions.add(STALLED_DISK)
-        return Period(start_ns, end_ns, majority, effects, frozenset(conditions), tuple(side))
+        period = Period(start_ns, end_ns, majority, effects, frozenset(conditions), tuple(side))
+        return None if self._needs_passive_voter(period, silent) else period
+
+    @cached_property
+    def _candidates(self) -> Candidates:
+        return Candidates(self._timeline)
+
+    def _needs_passive_voter(self, period: Period, silent: Collection[str]) -> bool:
+        """Return whether the majority has no leader, and may need the vote of a passive voter whose log is ahead."""
+        candidates, start_ns, end_ns = self._candidates, period.start_ns, period.end_ns
+        leader = candidates.last_leader(end_ns)
+        if leader is None or any(candidates.leads(node, end_ns) for node in period.side if node not in silent):
+            return False
+        heard_ns = {node: self._heard_ns(node, leader, start_ns) for node in period.majority}
+        ahead = candidates.may_be_ahead(heard_ns, start_ns, end_ns)
+        return not self.roster.is_majority(set(period.majority) - ahead, start_ns)
+
+    def _heard_ns(self, node: str, leader: str, time_ns: int) -> int:
+        """Return the last moment up to `time_ns` at which the node could get entries from the leader."""
+        spans = merge_spans(
+            (effect.fault.start_ns, effect.fault.over_ns or NEVER)
+            for effect in self._effects
+            if (leader, node) in effect.cut or _nodes_in([effect], "down", "paused", "stalled") & {leader, node}
+        )
+        return next((since_ns for since_ns, until_ns in spans if since_ns <= time_ns <= until_ns), time_ns)
 
 
 def _nodes_in(effects: Sequence[Effect], *states: str) -> set[str]:
     return {node for effect in effects if effect.fault.facts.state in states for node in effect.fault.targets}
-
-
-def has_stood(timeline: Timeline, node: str) -> bool:
-    """Return whether a node has ever reported that it is a candidate or the leader."""
-    roles = (status.role for status in timeline.statuses if status.node == node)
-    return any(each.node == node for each in timeline.leaders) or any(role in ("candidate", "leader") for role in roles)
-
-
-def _waits_for_passive_voters(timeline: Timeline) -> Iterator[Span]:
-    """Yield the times in which capsize had arranged that only a voter could win that never stands, as some may.
-
-    Each lasts until the cuts of that election are healed.
-    """
-    cuts = [each for each in timeline.faults.values() if each.facts.state == "cut"]
-    for step in timeline.faults.values():
-        is_election = step.step is not None and step.name == ARRANGED_ELECTION
-        if is_election and not any(has_stood(timeline, node) for node in step.targets):
-            ends_ns = [each.over_ns or NEVER for each in (step, *cuts) if each.start_ns <= step.start_ns]
-            yield step.start_ns, max(ends_ns)
 
 
 def steady_effect(fault: RecordedFault) -> Effect | None:

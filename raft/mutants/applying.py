@@ -31,6 +31,23 @@ class ApplyTwiceAfterRestart(Core):
 
 
 @mutant(
+    "apply.again_after_lower_commit",
+    "a follower applies commands again if its leader's commit index is below them",
+    "I17",
+    "linearizability",
+    bites_with="--faults new-leader:lower-commit",
+    needs_scenario=True,
+)
+class ApplyAgainAfterLowerCommit(Core):
+    def commit_to(self, index: int) -> None:
+        super().commit_to(index)
+        if index > self.log.base.index:
+            for entry in map(self.log.entry, range(index + 1, self.applied_index + 1)):
+                if entry.kind == COMMAND:
+                    self.machine.execute(*json.loads(entry.data))
+
+
+@mutant(
     "apply.leader_only",
     "a restarted follower does not apply the entries that it has already, and starts empty",
     "I11",

@@ -57,6 +57,7 @@ def test_only_these_mutants_are_spared_the_simulator_and_a_golden_trial() -> Non
     assert spared == {
         "disk.failed_write_skipped",
         "disk.fsync_retried",
+        "apply.again_after_lower_commit",
         "stall.snapshot_too_large",
         "disk.no_folder_sync",
         "disk.rename_unsynced",

@@ -6,11 +6,13 @@ from contextlib import AbstractContextManager
 from typing import Any, Literal
 
 from capsize.checker.liveness.duty import Duty
+from capsize.checker.liveness.limits import SLOWER_RESTART, elections_s, ns
 from capsize.cluster.cluster import leading
 from capsize.cluster.node import Node
 from capsize.cluster.system import NodeStatus
 from capsize.errors import AdapterError, Refused, UsageError, no_such
 from capsize.history.cluster.node_status import LETTERS, is_learner
+from capsize.history.cluster.roster import Roster
 from capsize.history.cluster.timeline import STEP_OF_SCENARIO
 from capsize.history.operation import Invocation
 from capsize.nemesis.catching_up import Goal
@@ -187,7 +189,8 @@ class ClusterControl:
     def leader(self, *, within_s: float | None = None, without: Nodes = ()) -> Node:
         """Wait until a node reports that it is the leader, and return that node.
 
-        Nodes in `without` are not asked. Raises NoLeader after `within_s`, by default the time for several elections.
+        Nodes in `without` are not asked. Raises NoLeader after `within_s`. By default it waits for a few elections,
+        and for as long as a working majority owes a leader.
         """
         __tracebackhide__ = True
         if not self.has("status"):
@@ -201,47 +204,61 @@ class ClusterControl:
             polls.append(self._poll(asked))
             return leading(polls[-1])[0]
 
-        limit_s = self.run.probes.limits.cluster_s if within_s is None else within_s
-        name = self._until_started(find, limit_s, asked if within_s is None else (), "a leader")
+        if within_s is None:
+            name = self._until_started(find, self._elections_limit_s, asked, "a leader")
+        else:
+            name = self.until(find, within_s, "a leader")
         if name is None:
-            raise NoLeader(f"no node reported itself as leader within {limit_s:g} s")
+            raise NoLeader(f"no node reported itself as leader within {self._seconds_since(began_s)}")
         if is_replaced and len(polls) > 1:
             self.elections_s.append(self.waiter.now_s() - began_s)
         self._leader = self.node(name)
         return self._leader
 
+    def _elections_limit_s(self) -> float:
+        """Return how long an election is worth waiting for under the present faults."""
+        limits = self.run.probes.limits
+        if not self.nemesis.active or self.run.probes.deadlines.period() is not None:
+            return limits.cluster_s
+        return min(limits.cluster_s, elections_s(max(limits.election_s, limits.first_start_s, *self.elections_s)))
+
+    def _seconds_since(self, began_s: float) -> str:
+        return f"{round(self.waiter.now_s() - began_s, 1):g} s"
+
     def _until_started[T](
-        self, condition: Callable[[], T], within_s: float, nodes: Collection[Node], reason: str
+        self, condition: Callable[[], T], within_s: Callable[[], float], nodes: Collection[Node], reason: str
     ) -> T | None:
-        """Like `until`, but the time counts only from when these nodes have started, within their limit for that."""
-        limits, began_s = self.run.probes.limits, self.waiter.now_s()
-        end_s = began_s + within_s
-        while not (result := self._until(condition, began_s, min(end_s, self.waiter.now_s() + IDLE_S), reason)):
-            now_s = self.waiter.now_s()
-            if now_s < began_s + limits.start_timeout_s and any(map(self._is_starting, nodes)):
-                end_s = now_s + within_s
-            if now_s >= end_s:
+        """Like `until`, but the time counts only from when those of the nodes that have restarted have a role."""
+        began_s = since_s = self.waiter.now_s()
+        step_s = 0.0
+        while not (result := self._until(condition, began_s, self.waiter.now_s() + step_s, reason)):
+            if step_s and any(map(self._is_starting, nodes)):
+                since_s = self.waiter.now_s()
+            if (step_s := min(IDLE_S, since_s + within_s() - self.waiter.now_s())) <= 0:
                 break
         return result
 
     def await_start(self, node: Node) -> None:
-        """Wait until a node has a role, for as long as a start may take.
-
-        Some servers answer nothing before they know a leader. So during a partition, wait only as long as the first
-        start took, and one election more.
-        """
-        limits = self.run.probes.limits
-        within_s = limits.start_timeout_s
-        if any("network" in fault.step.needs for fault in self.nemesis.active):
-            within_s = min(within_s, limits.first_start_s + (self.run.plan.system.election_s or 1.0))
-        self.until(lambda: not self._is_starting(node), within_s, "the start of a node")
+        """Wait until a node that has restarted has a role, for as long as a start may take."""
+        self.until(lambda: not self._is_starting(node), self.run.probes.limits.start_timeout_s, "the start of a node")
 
     def _is_starting(self, node: Node) -> bool:
-        """Return whether a node runs undisturbed, but has no role yet. In term 0 it is still starting."""
-        if self.run.active.impaired(node.name):
+        """Return whether a node has restarted, runs undisturbed, and may still get its role. Term 0 is no role.
+
+        Some servers answer nothing before they know a leader. So during a partition, a restart may take only a little
+        longer than the first start.
+        """
+        run, limits = self.run, self.run.probes.limits
+        within_s = limits.start_timeout_s
+        if any("network" in fault.step.needs for fault in self.nemesis.active):
+            within_s = min(within_s, SLOWER_RESTART * limits.first_start_s + (run.plan.system.election_s or 1.0))
+        with run.recorder.live.timeline() as timeline:
+            ends_ns = [each.end_ns for each in Roster(timeline).restarts(node.name) if each.end_ns is not None]
+        if not ends_ns or run.clock.now_ns() > max(ends_ns) + ns(within_s) or run.active.impaired(node.name):
             return False
         status = self.status(node)
-        return (status.role not in LETTERS or status.term == 0) and is_running(node)
+        has_role = status.role in (*LETTERS, "pre-candidate") or is_learner(status.role)
+        return (not has_role or status.term == 0) and is_running(node)
 
     def _poll(self, nodes: Collection[Node]) -> dict[str, NodeStatus | None]:
         unasked = [node.name for node in self.nodes if node not in nodes or self.run.active.held("paused", node.name)]
@@ -257,6 +274,11 @@ class ClusterControl:
     def has_disk(self) -> bool:
         """Whether the nodes have capsize's own disk, which sees their file operations."""
         return "fuse" in self.run.cluster.backend.capabilities()
+
+    @property
+    def is_delayed(self) -> bool:
+        """Whether a fault of this session delays messages."""
+        return any("shape" in fault.step.needs for fault in self.nemesis.active)
 
     def can(self, fault: str) -> bool:
         """Return whether a fault is possible here, fair to the system, and not skipped."""
@@ -305,7 +327,7 @@ class ClusterControl:
         self.blocks.check(is_over=False)
 
         def pause_s() -> float:
-            if any("shape" in fault.step.needs for fault in self.nemesis.active):
+            if self.is_delayed:
                 return POLL_S  # a scenario delays messages in order to act before they arrive
             return min(MAX_POLL_S, max(POLL_S, POLL_SHARE * (self.waiter.now_s() - began_s)))
 
@@ -333,13 +355,16 @@ class ClusterControl:
             behind[:] = [node for node in behind if not goal.has_caught_up(statuses[node.name])]
             return not behind
 
-        limit_s = limits.node_s + limits.rejoin_s if within_s is None else within_s
+        limit_s, began_s = limits.node_s + limits.rejoin_s if within_s is None else within_s, self.waiter.now_s()
         if not self.until(have_all, min(IDLE_S, limit_s), "a node to catch up"):
             self.append_entry(leader)
             if within_s is None and not self.until(have_all, limits.suspect_s, "a node to catch up"):
                 self._judge_lag(behind)
-            self._until_started(have_all, limit_s - IDLE_S, behind if within_s is None else (), "a node to catch up")
-        self.require(not behind, f"{joined(self.names_of(behind))} did not catch up within {limit_s:g} s")
+            left_s = began_s + limit_s - self.waiter.now_s()
+            self._until_started(have_all, lambda: left_s, behind if within_s is None else (), "a node to catch up")
+        self.require(
+            not behind, f"{joined(self.names_of(behind))} did not catch up within {self._seconds_since(began_s)}"
+        )
         if goal.index is None:
             self.sleep(WITHOUT_INDEXES_S)
 

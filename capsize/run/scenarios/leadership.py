@@ -9,8 +9,8 @@ import contextlib
 from collections.abc import Callable
 from typing import NamedTuple
 
-from capsize.checker.liveness.limits import elections_s
-from capsize.checker.liveness.majorities import ARRANGED_ELECTION, has_stood
+from capsize.checker.liveness.majorities import ARRANGED_ELECTION
+from capsize.checker.liveness.passive_voters import Candidates
 from capsize.cluster.node import Node
 from capsize.errors import Refused
 from capsize.nemesis.faults.admin_requests import TransferLeadership
@@ -124,37 +124,24 @@ class Leadership:
         session.require(len(rest) >= needed, "an election without the old leader needs 3 voters; raise --nodes")
         return Sides(rest[:needed], [old, *rest[needed:]])
 
-    def elected(self, node: Node, without: list[Node], *, is_delayed: bool = False) -> Node:
-        """Wait for the winner of an election that only `node` can win. Raises NoLeader if there is none in time.
-
-        The step tells the liveness check why the majority may have no leader: some voters never stand. A server with
-        short timeouts may also never finish an election whose votes capsize delays. Both get a shorter wait.
-        """
+    def elected(self, node: Node, without: list[Node]) -> Node:
+        """Wait for the winner of an election that only `node` can win. Raises NoLeader if there is none in time."""
         __tracebackhide__ = True
-        session, limits = self._session, self._session.run.probes.limits
+        session = self._session
         with session.step(ARRANGED_ELECTION, node) as step:
-            if is_delayed:
-                within_s = elections_s(max(limits.election_s, limits.first_start_s))
-                winner = session.leader(within_s=within_s, without=without)
-            else:
-                winner = self._await_winner(node, without)
+            try:
+                winner = session.leader(without=without)
+            except NoLeader:
+                if session.is_delayed or self._has_stood(node):  # late votes may never finish an election
+                    raise
+                self.never_stand.add(node)
+                raise NoLeader(_never_stood(node)) from None
             step.seen = {"leader": winner.name}
             return winner
 
-    def _await_winner(self, node: Node, without: list[Node]) -> Node:
-        session, limits = self._session, self._session.run.probes.limits
-        if not self._has_stood(node):
-            session.await_start(node)
-            with contextlib.suppress(NoLeader):
-                return session.leader(within_s=limits.usual_s, without=without)
-            if not self._has_stood(node):
-                self.never_stand.add(node)
-                raise NoLeader(_never_stood(node))
-        return session.leader(without=without)
-
     def _has_stood(self, node: Node) -> bool:
         with self._session.run.recorder.live.timeline() as timeline:
-            return has_stood(timeline, node.name)
+            return node.name in Candidates(timeline).active
 
     def depend_on_laggard(self, node: Node, ask: Callable[[Node], object]) -> None:
         """Let a node that does not catch up lead if a transfer works, and otherwise vote; `ask` the leader then."""

@@ -217,10 +217,10 @@ class Session(ClusterControl):
         """Split the other voters: `behind` and this node are a bare majority, and `away` is the leader and the rest."""
         return self.leadership.sides(self.node(node))
 
-    def elected(self, node: Nodes, *, without: Nodes, is_delayed: bool = False) -> Node:
+    def elected(self, node: Nodes, *, without: Nodes) -> Node:
         """Wait for an election that only `node` can win, and return its winner. The nodes `without` are not asked."""
         __tracebackhide__ = True
-        return self.leadership.elected(self.node(node), self.nodes_of(without), is_delayed=is_delayed)
+        return self.leadership.elected(self.node(node), self.nodes_of(without))
 
     def election_s(self) -> float:
         """Return how long this cluster takes to replace a leader. If no scenario has seen that, cut one off now."""

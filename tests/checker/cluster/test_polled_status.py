@@ -79,9 +79,9 @@ def twice(node: str, role: str, term: int) -> list[dict[str, Any]]:
 
 
 def falls(node: str, index: int, before: int, **more: Any) -> list[dict[str, Any]]:
-    """The node reports a lower commit index, takes a write, and reports that index again."""
-    first = says(node, "follower", 2, commit_index=index, before={"commit_index": before}, **more)
-    return [first, *write(node), says(node, "follower", 2, 2, commit_index=index)]
+    """The node reports a lower applied index, takes a write, and reports that index again."""
+    first = says(node, "follower", 2, applied_index=index, before={"applied_index": before}, **more)
+    return [first, *write(node), says(node, "follower", 2, 2, applied_index=index)]
 
 
 RESTARTED_LEADER = [*leads("n1", 5), *fault("kill", "n1")]
@@ -116,7 +116,7 @@ def test_a_lower_term_is_a_hint_until_the_node_acts_in_it(after: list[dict[str, 
 
 
 def index(value: int, before: int | None = None) -> dict[str, Any]:
-    return says("n1", "follower", 2, commit_index=value, **({"before": {"commit_index": before}} if before else {}))
+    return says("n1", "follower", 2, applied_index=value, **({"before": {"applied_index": before}} if before else {}))
 
 
 @pytest.mark.parametrize(
@@ -178,16 +178,16 @@ def test_a_leader_elected_in_a_term_of_the_past_is_told_and_a_deposed_one_is_not
 
 
 @pytest.mark.parametrize(("word", "expected"), [("halves", ["commit-went-back"]), ("kill", []), ("full-disk", [])])
-def test_a_commit_index_may_only_go_back_with_its_process(word: str, expected: list[str]) -> None:
-    verdict = judged(says("n1", "follower", 2, commit_index=5), *fault(word, "n1"), *falls("n1", 7, 9))
+def test_a_applied_index_may_only_go_back_with_its_process(word: str, expected: list[str]) -> None:
+    verdict = judged(says("n1", "follower", 2, applied_index=5), *fault(word, "n1"), *falls("n1", 7, 9))
     assert names(verdict) == expected
 
 
 @pytest.mark.parametrize(
     ("index", "base_index", "valid"),
-    [("applied_index", 8, True), ("applied_index", 7, "unknown"), ("commit_index", 8, "unknown")],
+    [("applied_index", 8, True), ("applied_index", 7, "unknown")],
 )
-def test_only_the_applied_index_may_go_back_to_a_snapshot(index: str, base_index: int, valid: object) -> None:
+def test_the_applied_index_may_go_back_to_a_snapshot(index: str, base_index: int, valid: object) -> None:
     back = says("n1", "follower", 2, base_index=base_index, before={index: 9}, **{index: 8})
     assert judged(says("n1", "follower", 2, **{index: 9}), back).valid == valid
 
@@ -213,14 +213,14 @@ def test_a_fault_that_failed_on_its_way_may_have_restarted_the_node_all_the_same
     """It was killed so that its file could be damaged; there was no file, so the fault never landed."""
     failed = [
         {"f": "truncate", "value": {"id": 4, "phase": "intend", "targets": ["n2"], "does": ["restarts"]}},
-        says("n2", "follower", 2, commit_index=0, before={"commit_index": 10}),
+        says("n2", "follower", 2, applied_index=0, before={"applied_index": 10}),
         {"f": "truncate", "value": {"id": 4, "phase": "probe", "targets": ["n2"], "landed": False}},
         {"f": "truncate", "value": {"id": 4, "phase": "heal-probe", "targets": ["n2"], "landed": True}},
     ]
-    before = says("n2", "follower", 2, commit_index=10)
+    before = says("n2", "follower", 2, applied_index=10)
     assert names(judged(before, *failed)) == []
     later = falls("n2", 3, 9)
-    assert names(judged(before, *failed, says("n2", "follower", 2, commit_index=9), *later)) == ["commit-went-back"]
+    assert names(judged(before, *failed, says("n2", "follower", 2, applied_index=9), *later)) == ["commit-went-back"]
     assert names(judged(before, *later)) == ["commit-went-back"]
 
 
@@ -244,7 +244,7 @@ def test_recordings_that_are_older_than_does_are_judged_by_the_name_of_the_fault
         told = {"id": 1, "kind": "by-hand", "fault": {"fault": word, "target": "leader"}, "targets": ["n1"]}
         return [{"f": "by-hand", "value": {**told, "phase": phase}} for phase in ("intend", "heal-probe")]
 
-    before, back = says("n1", "follower", 2, commit_index=33), falls("n1", 4, 33)
+    before, back = says("n1", "follower", 2, applied_index=33), falls("n1", 4, 33)
     assert judged(before, *old("kill"), *back).valid is True
     assert names(judged(before, *old("pause-process"), *back)) == ["commit-went-back"]
     assert judged(before, *old("my_faults:Mine"), *back).valid == "unknown"
@@ -252,8 +252,8 @@ def test_recordings_that_are_older_than_does_are_judged_by_the_name_of_the_fault
 
 def test_an_answer_that_was_written_down_late_is_placed_where_it_was_given() -> None:
     """n1 answered, was killed and came back, and only then a node that hung let the round of polls be written down."""
-    late = says("n1", "leader", 3, commit_index=100, call_ns=S, return_ns=S + 1)
-    back = says("n1", "follower", 3, commit_index=60, before={"commit_index": 100})
+    late = says("n1", "leader", 3, applied_index=100, call_ns=S, return_ns=S + 1)
+    back = says("n1", "follower", 3, applied_index=60, before={"applied_index": 100})
     killed = fault("kill-leader", "n1")
     assert names(judged(says("n1", "follower", 2), says("n2", "follower", 2), *killed, late, back)) == []
     untimed = {"f": "status", "value": {**late["value"], "call_ns": None}}
@@ -286,9 +286,9 @@ def test_an_answer_that_did_not_change_counts_until_it_did() -> None:
     assert names(judged(*follows, *leads("n1", 5), first, *rest)) == ["leader-of-the-past"]
 
 
-def test_a_commit_index_that_went_back_after_a_restart_is_told() -> None:
+def test_a_applied_index_that_went_back_after_a_restart_is_told() -> None:
     """n1 came back, said that it was at 9, which was not worth a line, and then that it was at 7."""
-    before = says("n1", "follower", 2, commit_index=5)
+    before = says("n1", "follower", 2, applied_index=5)
     killed = fault("kill", "n1")
     back = falls("n1", 7, 9, last_call_ns=(2 + len(killed)) * S)
     assert names(judged(before, *killed, *write("n1"), *back)) == ["commit-went-back"]
@@ -422,3 +422,12 @@ def test_an_anomaly_outweighs_a_doubt_and_has_the_answers_as_events():
 def test_a_fault_on_a_third_node_is_named_only_for_two_leaders(after, is_named):
     (anomaly,) = judged(*leads("n1", 2), *fault("kill", "n3"), *after).anomalies
     assert ("kill of n3" in anomaly.because[-1]) is is_named
+
+
+def test_a_commit_index_that_falls_is_only_a_note():
+    fell = says("n1", "follower", 2, commit_index=7, before={"commit_index": 9})
+    verdict = judged(
+        says("n1", "follower", 2, commit_index=9), fell, *write("n1"), says("n1", "follower", 2, 2, commit_index=7)
+    )
+    assert verdict.valid is True
+    assert "commit index is 7, after it had reported 9" in verdict.figures["notes"][0]

@@ -148,10 +148,43 @@ def test_a_fault_that_ends_just_when_a_stall_begins_counts():
     assert [majorities(KILL).recovered_ns(nodes, over_ns, {}) // S for nodes in ([], ["n1"])] == [41, 50]
 
 
-@pytest.mark.parametrize(("role", "during"), [("follower", []), ("candidate", [DURING]), ("leader", [DURING])])
-def test_an_election_that_only_one_voter_can_win_is_owed_only_if_that_voter_ever_stands(role, during):
-    election = [
-        event | {"value": event["value"] | {"step": "step", "id": 9}} for event in fault("election", ["n3"], 6, 12)
-    ]
-    events = [*line("status", 1, node="n3", role=role, term=1), *CUT, *election]
-    assert periods(sorted(events, key=lambda event: event["time_ns"])) == [BEFORE, *during, AFTER]
+def says(node, at_s, role="follower", **more):
+    return line("status", at_s, node=node, role=role, **more)
+
+
+N1_LEADS = says("n1", 1, "leader") + line("leader", 1, leader="n1") + says("n2", 1) + says("n3", 1)
+N3_STOOD = says("n3", 0.5, "candidate")
+N2_CUT_FIRST = fault("partition", ["n2"], 4.5, 20, dropped={"n1": ["n2"], "n2": ["n1"]})
+N2_DOWN_FIRST = fault("kill", ["n2"], 4.5, 5.5)
+N3_TOLD = fault("transfer-leader", ["n3"], 0.1, 0.2) + says("n3", 0.5, "leader")
+N3_LONGER = says("n2", 6, last_index=7) + says("n3", 6, last_index=8)
+N2_LOSES = says("n2", 7, "candidate")
+IS_OWED = {
+    "the logs may be equal": (CUT, True),
+    "only n3 heard the leader last": (N2_CUT_FIRST + CUT, False),
+    "and the leader is dead": (N2_CUT_FIRST + KILL, False),
+    "n2 was down at that time": (N2_DOWN_FIRST + CUT, False),
+    "n3 has stood before": (N3_STOOD + N2_CUT_FIRST + CUT, True),
+    "n3 has only obeyed a transfer": (N3_TOLD + N2_CUT_FIRST + CUT, False),
+    "n3 stands now": (N2_CUT_FIRST + CUT + says("n3", 9, "pre-candidate"), True),
+    "n2 leads": (N2_CUT_FIRST + CUT + says("n2", 9, "leader"), True),
+    "the old leader still reaches n3": (N2_CUT_FIRST, True),
+    "the log of n3 is longer": (CUT + N3_LONGER, False),
+    "it is longer, but n3 has stood": (N3_STOOD + CUT + N3_LONGER, True),
+    "it is as long": (CUT + says("n2", 6, "candidate", last_index=8) + says("n3", 6, last_index=8), True),
+    "n2 loses, and no index says why": (CUT + N2_LOSES, False),
+    "both lose": (CUT + N2_LOSES + says("n3", 7, "candidate"), True),
+}
+
+
+@pytest.mark.parametrize("case", IS_OWED)
+def test_no_leader_is_owed_if_only_a_voter_that_never_stands_can_win(case):
+    events, is_owed = IS_OWED[case]
+    events = sorted(N1_LEADS + events, key=lambda event: event["time_ns"])
+    assert (majorities(events).until(15 * S) is not None) is is_owed
+
+
+def test_a_majority_that_does_not_need_the_passive_voter_owes_a_leader():
+    dropped = {"n1": ["n2", "n4", "n5"], "n2": ["n1"], "n4": ["n1"], "n5": ["n1"]}
+    events = N1_LEADS + fault("partition", ["n1"], 4, 20, dropped=dropped) + KILL
+    assert majorities(sorted(events, key=lambda event: event["time_ns"]), FIVE).until(15 * S) is not None

@@ -15,7 +15,7 @@ FOLDER = ROOT / "capsize" / "run" / "scenarios"
 FILES = [file for name in ("builtin", "generated") for file in sorted((FOLDER / name).glob("[!_]*.py"))]
 PAGE = (ROOT / "docs" / "reference" / "session.md").read_text(encoding="utf-8")
 DOCUMENTED = {name for code in re.findall(r"`(.+?)`", PAGE) for name in re.findall(r"\w+", code)}
-IMPORTABLE = {*testing.__all__, "Node", "Refused", "NodeWatch"}
+IMPORTABLE = {*testing.__all__, "Node", "NodeStatus", "Refused", "NodeWatch"}
 OF_PARTS = ("capsize.run.scenarios.builtin", "capsize.run.scenarios.generated", "capsize.nemesis.parts")
 
 

@@ -13,12 +13,12 @@ from capsize.run.runner import run
 pytestmark = [pytest.mark.slow, pytest.mark.realtime]
 
 
-def play(tmp_path, body=None, *, faults=(), workload="register", **options):
+def play(tmp_path, body=None, *, faults=(), workload="register", nodes=3, **options):
     if body is not None:
         source = "def scenario(session):\n" + textwrap.indent(textwrap.dedent(body).strip(), "    ") + "\n"
         (tmp_path / "mine.py").write_text(source)
         faults = (f"{tmp_path / 'mine.py'}:scenario",)
-    config = RunConfig(seed=1, nodes=3, backend="local", workload=workload, faults=faults, options=options)
+    config = RunConfig(seed=1, nodes=nodes, backend="local", workload=workload, faults=faults, options=options)
     finished = run(config, tmp_path / "store")
     return finished.verdict, list(Timeline.of(load_history(finished.folder / "history.jsonl")).faults.values())
 
@@ -139,6 +139,30 @@ def test_a_stall_that_is_arranged_for_a_voter_that_never_stands_is_no_bug(tmp_pa
     verdict, faults = play(tmp_path, body, quirk="elections.never_stands")
     expect_verdict(verdict.valid, True, verdict.axes)
     assert "did not stand" in next(each for each in faults if each.name == "lead").skipped
+
+
+def test_that_stall_is_no_bug_either_if_a_scenario_arranges_it_by_hand(tmp_path):
+    body = """
+        objects = session.objects(2).fill()
+        session.caught_up()
+        behind, away = session.sides("n3")
+        with session.cut(behind, away):
+            objects.add(away[0])
+            with session.cut("n3", away):
+                session.leader(without=away)
+    """
+    verdict, (scenario, *_) = play(tmp_path, body, quirk="elections.never_stands")
+    assert verdict.valid is not False, verdict.anomalies
+    assert "no node reported itself as leader" in scenario.skipped
+
+
+def test_a_scenario_counts_voters_and_not_nodes(tmp_path):
+    verdict, (scenario,) = play(tmp_path, faults=("members:installed",), nodes=4, quirk="members.learners")
+    assert verdict.valid is not False, verdict.anomalies
+    assert scenario.detail("skip") == {
+        "reason": "it needs 4 voters, but only 3 of the nodes have a vote",
+        "impossible": True,
+    }
 
 
 @pytest.mark.long

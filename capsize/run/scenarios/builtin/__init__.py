@@ -3,6 +3,7 @@
 from collections.abc import Callable, Mapping
 from functools import partial
 
+from capsize.errors import Refused
 from capsize.nemesis.scenario import Scenario
 from capsize.run.scenarios.builtin import (
     crashes,
@@ -67,6 +68,13 @@ FUNCTIONS: Mapping[str, Callable[[Session], object]] = {
 
 def function_of(kind: type[Scenario]) -> Callable[[Session], object]:
     """Return the function that plays a scenario: a user's, a generated one, or one of these."""
-    if kind.parts is not None:
-        return partial(story.play, kind.parts)
-    return kind.function or FUNCTIONS[kind.word]
+    if kind.function is not None:
+        return kind.function
+    function = FUNCTIONS[kind.word] if kind.parts is None else partial(story.play, kind.parts)
+
+    def play(session: Session) -> None:
+        if (voters := len(session.voters())) < kind.nodes:
+            raise Refused(f"it needs {kind.nodes} voters, but only {voters} of the nodes have a vote")
+        function(session)
+
+    return play

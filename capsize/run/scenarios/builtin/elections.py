@@ -9,6 +9,7 @@ from collections.abc import Generator
 from functools import partial
 
 from capsize.cluster.node import Node
+from capsize.cluster.system import NodeStatus
 from capsize.errors import Refused
 from capsize.run.scenarios.objects import Objects
 from capsize.run.scenarios.session import Session
@@ -16,6 +17,7 @@ from capsize.run.scenarios.session import Session
 APPEND_S = 0.1
 """Enough for a leader to append what its clients have sent."""
 STANDING = ("candidate", "pre-candidate")
+MISSED_TERMS = 2
 ROUNDS = 4
 """How often a scenario tries to make two timeouts coincide."""
 SLOW_SHARE, SLOW_ELECTIONS = 0.3, 2.5
@@ -83,7 +85,7 @@ def remembered_vote(session: Session) -> None:
         earlier = [_term(session, each) for each in away]
         if not session.until(has_winner, 4 * election_s):
             held.close()
-        winner = session.leader(without=away)
+        winner = session.elected(behind[0], without=away)
         status = session.status(winner)
         session.require(status.role == "leader", f"{winner.name} did not stay the leader")
         term, vote = None if None in earlier else status.term, _vote_in(session, node, status.term)
@@ -98,6 +100,7 @@ def remembered_vote(session: Session) -> None:
             down = session.nemesis.strike(crash, on=node)
             held.close()
             session.nemesis.heal(down)
+            session.await_start(node)
             event = f"had voted for {winner.name}{f' in term {term}' if term else ''}, and restarted alone"
             session.reached(node, event, saw={winner.name: {"term": term}})
             if term is not None:
@@ -114,22 +117,28 @@ def _vote_in(session: Session, node: Node, term: int | None) -> str | None:
 
 def _expect_vote(session: Session, node: Node, term: int, vote: str | None) -> None:
     """Judge what a restarted node reports last before it stands, and when it does: until then it may be loading."""
-    session.require(session.until(lambda: session.status(node).role), f"{node.name} did not start")
+    if session.status(node).role is None:  # some servers answer nothing before they reach another node
+        session.lacks("term")
+        return
     answers = [session.status(node)]
 
-    def stands() -> bool:
+    def remembers(status: NodeStatus) -> bool:
+        abstains = status.vote == node.name and status.role not in STANDING  # it gives no further vote in that term
+        return vote is None or status.vote == vote or abstains
+
+    def has_loaded() -> bool:
         if (status := session.status(node)).role is not None:
             answers.append(status)
-        return answers[-1].role in STANDING
+        return answers[-1].role in STANDING or ((answers[-1].term or 0) >= term and remembers(answers[-1]))
 
-    has_stood = session.until(stands, 4 * session.election_s())
+    has_stood = session.until(has_loaded)
     if (last := answers[-1]).term is not None and (has_stood or last.term > 0):
         session.expect(
             last.term >= term, f"{node.name} voted in term {term}, but is in term {last.term} after a restart"
         )
-    votes = [each.vote for each in answers if each.term == term][-2:]
+    in_term = [each for each in answers if each.term == term][-2:]
     session.expect(
-        vote is None or len(votes) < 2 or vote in votes,
+        len(in_term) < 2 or any(map(remembers, in_term)),
         f"{node.name} voted for {vote} in term {term}, but has forgotten that after a restart",
     )
 
@@ -235,8 +244,8 @@ def lower_term(session: Session) -> None:
     low = _term(session, node)
     with contextlib.ExitStack() as cuts:
         with session.nemesis("kill", on=node):
-            for _ in range(session.rng.randint(2, 3)):
-                session.restart(session.leader(without=node), wait=True)
+            for _ in range(MISSED_TERMS):
+                _begin_term(session, without=node)
             old = session.leader(without=node)
             session.require(objects.change(old), f"no command succeeded under {old.name}")
             away, high = [old, *session.others(node, old)][: (len(session.voters()) - 1) // 2], _term(session, old)
@@ -246,6 +255,23 @@ def lower_term(session: Session) -> None:
         session.reached(node, event, saw={node.name: {"term": low}, old.name: {"term": high}})
         objects.query(session.leader(without=away))
     session.examine(node, objects)
+
+
+def _begin_term(session: Session, without: Node) -> None:
+    """Restart the leader. One that resumes its term is also cut off, until another node stands."""
+    old = session.leader(without=without)
+    term = _term(session, old)
+    session.restart(old, wait=True)
+    if _has_resumed(session, old, term):
+        with session.cut(old):
+            session.until(lambda: any(session.status(each).role != "follower" for each in session.others(old, without)))
+        await_deposition(session, old, term)
+
+
+def _has_resumed(session: Session, node: Node, term: int | None) -> bool:
+    """Return whether a restarted leader leads its old term again, without an election."""
+    status = session.status(node)
+    return term is not None and (status.role, status.term) == ("leader", term)
 
 
 def split_vote(session: Session) -> None:
@@ -318,6 +344,8 @@ def rival_candidates(session: Session) -> None:
                     session.caught_up(session.others(voter))
                     apart.enter_context(session.cut(*sides))
                     session.restart(session.others(voter), wait=True)
+                    if _has_resumed(session, old, old_term):
+                        raise Refused("a restarted leader resumes its term, so it never stands against a rival")
                 apart.enter_context(session.delay(voter, 100 * election_s))  # both ask before either has won
                 session.sleep(2 * election_s)
             contest = session.until(partial(_contest, session, sides, old_term), 2 * election_s)

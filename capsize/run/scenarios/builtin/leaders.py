@@ -31,7 +31,7 @@ def new_leader(session: Session) -> None:
     with session.delay(node, delay_ms) if session.can("shape") else contextlib.nullcontext(), session.cut(behind, away):
         acknowledged = objects.add(away[0])
         with session.cut(node, away):
-            new = session.elected(node, without=away, is_delayed=True)
+            new = session.elected(node, without=away)
             session.require(new is node and acknowledged, f"{node.name} did not follow {away[0].name} as the leader")
             answers = session.beside(lambda: objects.query(node))
             with session.hold(behind, "before sync **", ANSWER_S, required=False):  # heartbeats go on; nothing commits

@@ -91,7 +91,10 @@ def _cut_but_hearing(session: Session, nodes: list[Node], heard: Node) -> Genera
 
 
 def lower_commit(session: Session) -> None:
-    """A node gets its first message from a new leader that knows of fewer commits than the node itself."""
+    """A node gets its first message from a new leader that knows of fewer commits than the node itself.
+
+    Its commit index may fall, but it must neither take back nor repeat what it has applied.
+    """
     election_s = session.election_s()
     objects, node = session.objects(4).fill(), session.follower()
     session.caught_up()
@@ -101,7 +104,7 @@ def lower_commit(session: Session) -> None:
     with session.delay(node, delay_ms), session.cut(behind, away), contextlib.ExitStack() as cuts:
         session.require(objects.add(old), f"no command succeeded with the vote of {node.name}")
         with session.cut(node, away):
-            new = session.elected(node, without=away, is_delayed=True)
+            new = session.elected(node, without=away)
             session.require(new is node, f"{new.name} was elected in place of {node.name}")
             cuts.enter_context(session.cut(node, behind))  # it can commit only with `old` now
             known, lower = session.status(old).commit_index, session.status(node).commit_index
@@ -113,20 +116,6 @@ def lower_commit(session: Session) -> None:
             session.require(lower < known, f"{node.name} already knew of the last commit")
             saw = {old.name: {"commit_index": known}, node.name: {"commit_index": lower}}
             session.reached(old, f"had the commit index {known}, and its new leader {node.name} {lower}", saw=saw)
-            _expect_commit(session, old, known, node)
-    objects.examine()
-
-
-def _expect_commit(session: Session, node: Node, known: int, leader: Node) -> None:
-    """Watch the node until the leader has committed more. One lower answer may be an accident of `status`."""
-    lower: list[int] = []
-
-    def is_over() -> bool:
-        if 0 < (index := session.status(node).commit_index or 0) < known:
-            lower.append(index)
-        return index > known or len(lower) > 1
-
-    session.until(is_over, 3 * session.election_s())
-    session.expect(len(lower) < 2, f"the commit index of {node.name} fell from {known} to {min(lower, default=0)}")
-    has_followed = (session.status(leader).commit_index or 0) >= known
-    session.require(has_followed, f"{leader.name} stepped down before it had reached {node.name}")
+            has_followed = session.until(lambda: (session.status(node).commit_index or 0) >= known, 3 * election_s)
+            session.require(has_followed, f"{node.name} stepped down before it had reached {old.name}")
+    session.examine(old, objects)

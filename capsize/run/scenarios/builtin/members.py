@@ -189,7 +189,7 @@ def change_by_new_leader(session: Session) -> None:
         alone = cuts.enter_context(session.cut(first))
         _log_removal(session, removed, via=first)
         watch = session.watch(behind)
-        second = session.elected(other, without=[first, behind], is_delayed=True)
+        second = session.elected(other, without=[first, behind])
         cuts.enter_context(session.cut([first, behind], [removed, other]))
         session.require(_ask_to_remove(session, first, leader=second), f"{second.name} stepped down too early")
         if session.status(behind).last_index is None:  # its disk would show the vote, too

@@ -100,7 +100,7 @@ def figure_8(session: Session) -> None:
             session.sleep(APPEND_S)
             with session.cut(first):
                 objects[1:].submit(first)  # (a) the first leader has entries that no majority has
-                second = session.elected(heir, without=away, is_delayed=True)
+                second = session.elected(heir, without=away)
                 cut_off = cuts.enter_context(session.cut(second))  # (b) the second one has another entry there
                 status = session.status(second)
                 if (contested := status.last_index) is None:
@@ -123,7 +123,7 @@ def figure_8(session: Session) -> None:
 def _elected_again(session: Session, node: Node, term: int | None, without: list[Node]) -> tuple[Node, int | None]:
     """Return the leader of a later term, and that term."""
     session.require(await_deposition(session, node, term), f"{node.name} did not notice that it had been replaced")
-    winner = session.elected(node, without=without, is_delayed=True)
+    winner = session.elected(node, without=without)
     status = session.status(winner)
     if term is None or status.term is None or status.term_lags:
         session.lacks("term")
