@@ -3,6 +3,7 @@
 import contextlib
 import contextvars
 import reprlib
+import threading
 from abc import ABC, abstractmethod
 from collections.abc import Callable
 from concurrent.futures import Future
@@ -14,6 +15,8 @@ from capsize.history.operation import Invocation, Reply
 
 GRACE_S = 1.0
 """A client counts as stuck if it exceeds its own timeout by this much."""
+TOGETHER_S = 0.2
+"""One of two simultaneous requests waits this long for the other, whose client may have to connect."""
 
 
 class Client(ABC):
@@ -82,26 +85,36 @@ class GuardedClient(Client):
         self._client.close()
 
 
-class BoundedClient(Client):
-    """Wraps a client so that every call returns in time: a call that hangs stays behind in its thread."""
+class BoundedClient(GuardedClient):
+    """A guarded client whose every call returns in time: a call that hangs stays behind in its thread."""
 
     def __init__(self, client: Client, timeout_s: float) -> None:
-        self.timeout_s = client.timeout_s = timeout_s
-        self.start_s = client.start_s
-        self._client = GuardedClient(client)
+        client.timeout_s = timeout_s
+        super().__init__(client)
 
     def open(self) -> None:
         """Connect; raises TimeoutError if the client hangs."""
-        self.within(self.start_s + self.timeout_s, self._client.open)
+        self.within(self.start_s + self.timeout_s, super().open)
 
-    def invoke(self, op: Invocation) -> Reply:
-        """Execute `op` and return the answer; raises TimeoutError if the client hangs."""
-        return self.within(2 * self.timeout_s, lambda: self._client.invoke(op))  # it may first reconnect
+    def invoke(self, op: Invocation, together: threading.Barrier | None = None) -> Reply:
+        """Execute `op` and return the answer; raises TimeoutError if the client hangs.
+
+        With `together`, the request leaves at the same instant as another one.
+        """
+        invoke = super().invoke
+
+        def send() -> Reply:
+            if together is not None:
+                with contextlib.suppress(threading.BrokenBarrierError):
+                    together.wait(TOGETHER_S)
+            return invoke(op)
+
+        return self.within(2 * self.timeout_s + self.keeps_s, send)  # it may first reconnect
 
     def close(self) -> None:
         """Disconnect; never raises, and does not wait for a client that hangs."""
         with contextlib.suppress(Exception):  # the client may never have been open
-            self.within(0.0, self._client.close)
+            self.within(0.0, super().close)
 
     def within[T](self, seconds: float, call: Callable[[], T]) -> T:
         """Return the result of `call`; raises TimeoutError if it takes longer than `seconds` plus `GRACE_S`."""

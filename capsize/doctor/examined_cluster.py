@@ -18,7 +18,7 @@ from capsize.cluster.system import System
 from capsize.errors import AdapterError, Declined, in_words
 from capsize.history.operation import Invocation, Reply, Value
 from capsize.history.unknown_replies import unknown_reply
-from capsize.run.clients.sent import Sent
+from capsize.run.clients.answer import Answer
 from capsize.run.clients.worker import Worker
 
 FIXED_KEY = "capsize-doctor"
@@ -185,7 +185,7 @@ class ExaminedCluster(Cluster):
         """Return whether the client knows no node's reply to a write, or to the read of an absent key."""
 
         def is_unknown(op: Invocation) -> bool:
-            unanswered: list[Sent] = []
+            unanswered: list[Answer] = []
             for node in self.client_nodes:
                 if (sent := self.send(node, op)).reply is not None:
                     return False
@@ -221,7 +221,7 @@ class ExaminedCluster(Cluster):
 
         return Worker.bounded(node.name, make, timeout_s or self.timeout_s, self._process_ids)
 
-    def send(self, node: Node, op: Invocation) -> Sent:
+    def send(self, node: Node, op: Invocation) -> Answer:
         """Run one operation with a new client."""
         with self.worker(node) as worker:
             return worker.send(op)

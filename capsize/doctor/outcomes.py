@@ -11,8 +11,8 @@ from capsize.doctor.check_result import CheckResult, bad, good, note, skipped
 from capsize.doctor.examined_cluster import OBJECTS, TRIES, ExaminedCluster, tried
 from capsize.errors import AdapterError, Declined, DefiniteError, in_words
 from capsize.history.operation import Invocation, Value
+from capsize.run.clients.answer import Answer
 from capsize.run.clients.interception import InterceptedNode, Mode
-from capsize.run.clients.sent import Sent
 
 CLIENT_TIMEOUT_S = 1.0
 """The timeout of clients whose answers are withheld."""
@@ -212,7 +212,7 @@ def refused(cluster: ExaminedCluster) -> Iterator[CheckResult]:
         )
 
 
-def send_to_dead(cluster: ExaminedCluster, node: Node, request: Invocation) -> Sent:
+def send_to_dead(cluster: ExaminedCluster, node: Node, request: Invocation) -> Answer:
     """Send a request that should get no answer, with a short timeout."""
     with cluster.worker(node, timeout_s=CLIENT_TIMEOUT_S) as worker:
         return worker.send(request)

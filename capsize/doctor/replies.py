@@ -19,10 +19,10 @@ from capsize.doctor.examined_cluster import ExaminedCluster, paused
 from capsize.doctor.leadership import ELECTION_S
 from capsize.doctor.workload_cluster import WorkloadCluster
 from capsize.errors import AdapterError, Declined
-from capsize.history.operation import Invocation, thaw
+from capsize.history.operation import Invocation
 from capsize.history.unknown_replies import MAX_CODES, UnknownReply, may_be_answer, patterns_of
+from capsize.run.clients.answer import Answer
 from capsize.run.clients.interception import InterceptedNode
-from capsize.run.clients.sent import Sent
 
 CHECK = "replies"
 MAX_REQUESTS, SAMPLE_S = 200, 5.0
@@ -94,7 +94,7 @@ class Experiment:
         self._leader = cluster.client_nodes[0]
         self._workload = cluster.new_workload() if isinstance(cluster, WorkloadCluster) else None
         self._reads = ("read",) if self._workload is None else self._workload.reads
-        self._served: list[Sent] = []
+        self._served: list[Answer] = []
         self._seen: list[tuple[UnknownReply, Situation]] = []
         self._has_failed_redirect = False
 
@@ -127,9 +127,9 @@ class Experiment:
                 yield note(CHECK, f"{problem}. Check the server's redirect; a line in REPLIES would hide a wrong one")
             yield from self._check_effects(sent, f"on {node.name}")
 
-    def _ask_follower(self, node: Node) -> tuple[list[Sent], dict[str, str]]:
+    def _ask_follower(self, node: Node) -> tuple[list[Answer], dict[str, str]]:
         """Return a request of each kind, and the address for each kind that the node has redirected."""
-        sent, redirected, between = list[Sent](), dict[str, str](), InterceptedNode(node)
+        sent, redirected, between = list[Answer](), dict[str, str](), InterceptedNode(node)
         with closing(between), self._cluster.worker(between.node) as worker:
             for op in self._each_kind():
                 between.arm("pass")
@@ -140,7 +140,7 @@ class Experiment:
 
     def lose_quorum(self) -> Iterator[CheckResult]:
         """Pause all other nodes, and send commands to the leader until it has noticed that."""
-        cluster, sent = self._cluster, list[Sent]()
+        cluster, sent = self._cluster, list[Answer]()
         others = [node for node in cluster.nodes if node is not self._leader]
         with cluster.worker(self._leader) as worker, paused(others):
             deadline = time.monotonic() + NO_QUORUM_S + cluster.timeout_s
@@ -207,7 +207,7 @@ class Experiment:
                 raise AdapterError(f"no node served within {within_s:g} s after the paused nodes were resumed")
             time.sleep(RETRY_S)
 
-    def _sample(self, node: Node) -> Iterator[Sent]:
+    def _sample(self, node: Node) -> Iterator[Answer]:
         """Send the workload's requests. A node that says that it follows gets no further ones."""
         workload, deadline = self._workload, time.monotonic() + SAMPLE_S
         rounds = (op for _ in range(ROUNDS) for op in self._each_kind())
@@ -216,7 +216,7 @@ class Experiment:
             for op in islice(requests, MAX_REQUESTS):
                 sent = worker.send(op)
                 if workload is not None:
-                    workload.on_answer(0, op, sent.outcome, thaw(sent.result))
+                    workload.on_answer(0, op, sent.outcome, sent.result)
                 yield sent
                 if time.monotonic() > deadline or sent.is_not_leader or sent.asked_ns is None:
                     return
@@ -239,15 +239,15 @@ class Experiment:
                     return True
         return False
 
-    def _note_served(self, sent: Sequence[Sent]) -> None:
+    def _note_served(self, sent: Sequence[Answer]) -> None:
         for each in sent:
             situation = Situation.NO_KEY if self._cluster.is_map and each.op.f == "read" else Situation.SERVED
             self._note([each], situation if may_be_answer(each.unknown_reply) else Situation.NO_QUORUM)
 
-    def _note(self, sent: Iterable[Sent], situation: Situation) -> None:
+    def _note(self, sent: Iterable[Answer], situation: Situation) -> None:
         self._seen += [(each.unknown_reply, situation) for each in sent if each.unknown_reply is not None]
 
-    def _check_effects(self, sent: Sequence[Sent], where: str) -> Iterator[CheckResult]:
+    def _check_effects(self, sent: Sequence[Answer], where: str) -> Iterator[CheckResult]:
         """Compare the outcomes of writes with what reads show."""
         if not self._cluster.is_map or self._cluster.lacks("read"):
             return

@@ -24,7 +24,7 @@ from capsize.history.json_object import JsonObject
 from capsize.history.operation import Invocation, Operation, freeze, thaw
 from capsize.history.unknown_replies import unknown_reply
 from capsize.history.verdict import Anomaly, Verdict
-from capsize.run.clients.sent import Sent
+from capsize.run.clients.answer import Answer
 from capsize.run.clients.worker import Worker, close_clients
 from capsize.text.formatting import count
 from capsize.workloads import Workload
@@ -82,7 +82,7 @@ def _client(cluster: WorkloadCluster, operations: list[Operation]) -> Generator[
         call_ns, sent = clock.now_ns(), _send_anywhere(workers, request)
         return_ns = None if sent.outcome == "info" else clock.now_ns()
         op = Operation(len(operations), request.f, request.key, request.value, call_ns, return_ns, sent.outcome)
-        operations.append(replace(op, result=sent.result, error=sent.error))
+        operations.append(replace(op, result=sent.frozen, error=sent.error or None))
         return operations[-1]
 
     try:
@@ -91,9 +91,9 @@ def _client(cluster: WorkloadCluster, operations: list[Operation]) -> Generator[
         close_clients(workers)
 
 
-def _send_anywhere(workers: deque[Worker], request: Invocation) -> Sent:
+def _send_anywhere(workers: deque[Worker], request: Invocation) -> Answer:
     """Ask in turn until a node does not refuse; that one is asked first from now on."""
-    refusals: list[Sent] = []
+    refusals: list[Answer] = []
     for _ in range(len(workers)):
         sent = workers[0].send(request)
         if sent.outcome == "fail" or sent.unknown_reply:  # which may be a follower's refusal

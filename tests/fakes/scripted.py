@@ -12,12 +12,19 @@ def player_of(workload, nodes, connect, recorder, clock, waiter):
     """`connect(node, process)` returns a client."""
     processes = itertools.count(10_000)
 
-    def new_worker(node, make):
+    def new_worker(node):
         return Worker(
-            node, processes=processes, make=make, recorder=recorder, reads=workload.reads, timeout_s=1.0, clock=clock
+            node,
+            processes=processes,
+            make=connect,
+            recorder=recorder,
+            reads=workload.reads,
+            timeout_s=1.0,
+            clock=clock,
+            is_bounded=True,
         )
 
     routing = Routing(nodes, operations_of(workload))
     recorder.listeners.append(routing.note)
-    lanes = Lanes(nodes, 3, connect, new_worker, {})
+    lanes = Lanes(nodes, new_worker, {})
     return Player(lanes, routing, waiter, 15.0, workload=workload, recorder=recorder)

@@ -395,7 +395,7 @@ def test_an_operation_that_hangs_is_given_up_and_its_process_never_acts_again(
 
     def hang_until_a_write_is_given_up(worker: Worker, **given: float) -> bool:
         abandoned = abandon(worker, **given)
-        if abandoned and worker.outcome == "info":
+        if abandoned and worker.last is not None and worker.last.outcome == "info":
             world.hang.set()
         return abandoned
 

@@ -38,11 +38,6 @@ class SpecScripts(SpecRequests):
         is_judged = all(rule.is_checked_under_load and not rule.compare and not rule.ordered for rule in rules)
         return is_judged and not self._rehearsal.allows_further_fields
 
-    @property
-    def script_clients(self) -> int:
-        """The number of clients that the scripts have on each node. A collision needs two."""
-        return max(2, min(3, self.clients_per_node))
-
     def script_objects(self, count: int) -> list[ServerObject]:
         """Return unused objects with consecutive keys; with one state, always the only object."""
         with self._lock:

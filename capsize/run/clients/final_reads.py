@@ -5,9 +5,10 @@ from collections import deque
 from collections.abc import Callable, Collection, Iterable, Sequence
 
 from capsize.cluster.client import GRACE_S
-from capsize.errors import NotLeader, StoreError
+from capsize.errors import StoreError
 from capsize.history.clock import Clock
 from capsize.history.operation import Invocation
+from capsize.run.clients.answer import Answer
 from capsize.run.clients.worker import Worker, close_clients
 from capsize.supervisor import SupervisedThread
 from capsize.waiter import IDLE, Waiter
@@ -111,13 +112,13 @@ class FinalReads:
                 number = numbers.popleft()
                 while number in left and not self._is_over(worker.node):
                     match worker.perform(self._requests[number], final=True):
-                        case "ok":
+                        case Answer(outcome="ok"):
                             self._note_answer(worker.node, number)
                         case None:  # abandoned: another thread continues with what is left
                             return
                         case _ if self._one_refusal and worker.refusals and number in self._answered:
                             left.difference_update(share)
-                        case _ if self._is_left_to_leader(worker, number):
+                        case Answer(is_not_leader=True) if self._is_left_to_leader(worker, number):
                             left.discard(number)
                         case _ if worker.refusals >= REFUSED_ENOUGH and number in self._answered:
                             left.discard(number)
@@ -132,8 +133,8 @@ class FinalReads:
                                 break
 
     def _is_left_to_leader(self, worker: Worker, number: int) -> bool:
-        """Return whether the node has refused a read as a follower, and asking it again would not change that."""
-        if not (worker.refusals and isinstance(worker.raised, NotLeader) and number in self._answered):
+        """Return whether asking a node again would not help, which has just refused a read as a follower."""
+        if not (worker.refusals and number in self._answered):
             return False
         now_ns = self._clock.now_ns()
         refusing_s = (now_ns - self._first_not_leader_ns.setdefault(worker.node, now_ns)) / 1e9

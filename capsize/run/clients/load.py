@@ -11,9 +11,9 @@ from collections.abc import Callable, Collection, Generator, Iterable, Iterator,
 
 from capsize.checker.liveness.tally import Tally
 from capsize.cluster.client import GRACE_S
-from capsize.errors import CapsizeError, NotLeader, StoreError, in_words
+from capsize.errors import CapsizeError, StoreError, in_words
 from capsize.history.clock import Clock
-from capsize.history.operation import Invocation, Outcome, Value, thaw
+from capsize.history.operation import Invocation, Outcome, Value
 from capsize.history.recorder import Recorder
 from capsize.run.clients.final_reads import FinalReads
 from capsize.run.clients.pace import Pace
@@ -264,9 +264,9 @@ class Load:
     def _ask(self, number: int, epoch: int) -> None:
         worker, requests = self._workers[number], self._requests[number]
         failures, turns = 0, itertools.cycle(range(REPEAT_EVERY))
-        must_release = False
+        must_release = is_follower = False
         while worker.epoch == epoch:
-            if failures >= FAILING_FROM and isinstance(worker.raised, NotLeader) and self._group_of is None:
+            if failures >= FAILING_FROM and is_follower and self._group_of is None:
                 self._waiter.until(self._is_leader_silent, FOLLOWER_PAUSE_S, IDLE)
             if self._passing is not None and not must_release:
                 is_watcher = bool(self._passing) and (self.workload.only_reads(number) or self._is_alone)
@@ -296,18 +296,20 @@ class Load:
                 continue
             is_repeatable = self._may_repeat is not None and next(turns) == 0
             try:
-                outcome = worker.perform(request, epoch=epoch, may_repeat=self._repeats_now if is_repeatable else None)
+                answer = worker.perform(request, epoch=epoch, may_repeat=self._repeats_now if is_repeatable else None)
             except StoreError:  # the recorder keeps it, and the runner ends the run
                 return
             if route is not None:
-                self._silent[worker.node].note(number, route, self._clock.now_ns() - call_ns, is_ok=outcome == "ok")
-            if outcome is None:
+                is_ok = answer is not None and answer.outcome == "ok"
+                self._silent[worker.node].note(number, route, self._clock.now_ns() - call_ns, is_ok=is_ok)
+            if answer is None:
                 return
+            outcome, is_follower = answer.outcome, answer.is_not_leader
             with self._guarding_workload():
-                self.workload.on_answer(number, request, outcome, thaw(worker.reply.result) if worker.reply else None)
+                self.workload.on_answer(number, request, outcome, answer.result)
             if tally := self._read_tallies.get(request.f):
                 tally.add(worker.node, outcome, call_ns, None, not_leader=False)
-            if isinstance(worker.raised, NotLeader):
+            if is_follower:
                 self._leaders_kinds.add(request.f)
             elif outcome == "ok" and request.f in self._leaders_kinds:
                 self._served_ns = self._clock.now_ns()

@@ -5,17 +5,19 @@ import itertools
 import threading
 from functools import partial
 
-from capsize.cluster.client import BoundedClient, Client, GuardedClient
+from capsize.cluster.client import Client, GuardedClient
 from capsize.cluster.cluster import Cluster
 from capsize.errors import DefiniteError, StoreError
 from capsize.history.clock import MonotonicClock
-from capsize.history.operation import Invocation, Reply, thaw
+from capsize.history.operation import Invocation, Reply
 from capsize.history.recorder import Recorder
+from capsize.run.clients.answer import Answer
 from capsize.run.clients.lanes import Lanes
 from capsize.run.clients.load import GroupOf, Load
 from capsize.run.clients.repeatable import RepeatableCommand, may_send_again
 from capsize.run.clients.request_streams import RequestStreams
 from capsize.run.clients.routing import Routing, operations_of
+from capsize.run.clients.sender import Sender
 from capsize.run.clients.worker import MakeClient, Worker, close_clients
 from capsize.run.plan.planner import RunPlan
 from capsize.run.scripts.player import Player
@@ -52,30 +54,18 @@ class ClientPool:
         """The recorded probes that wait for an answer; None once they have been ended."""
         self._lock = threading.Lock()
         self._workers: list[Worker] = []
-        self._lanes: list[Lanes] = []
-        self.routing = Routing([node.name for node in cluster.client_nodes], operations_of(plan.workload))
-        recorder.listeners.append(self.routing.note)
-        self.player = self._new_player(plan.workload) if isinstance(plan.workload, SpecWorkload) else None
+        routing = Routing([node.name for node in cluster.client_nodes], operations_of(plan.workload))
+        recorder.listeners.append(routing.note)
+        lanes = Lanes(routing.nodes, partial(self.new_worker, timeout_s=plan.scenario_timeout_s), cluster.pids)
+        waiter, recovery_s = waiter or Waiter(), plan.config.recovery_timeout_s
+        self.sender = Sender(plan.workload, lanes, routing, waiter, recovery_s)
+        """The test's sender. Copies of it with another waiter or timeout share its clients."""
+        self.player: Player | None = None
         """Sends the scripts of a class."""
+        if isinstance(plan.workload, SpecWorkload):
+            self.player = Player(lanes, routing, waiter, recovery_s, workload=plan.workload, recorder=recorder)
         self.objects: ObjectSource | None = source_of(plan.workload)
         """All scenarios share it, so that no key is given out twice."""
-
-    def _new_player(self, workload: SpecWorkload) -> Player:
-        config, waiter = self._plan.config, self._waiter or Waiter()
-        clients = self.new_lanes(workload.script_clients, config.timeout_s)
-        return Player(
-            clients, self.routing, waiter, config.recovery_timeout_s, workload=workload, recorder=self._recorder
-        )
-
-    def new_lanes(self, per_node: int, timeout_s: float) -> Lanes:
-        """Return clients that threads can borrow. They connect when they are first used."""
-
-        def new_worker(node: str, make: MakeClient) -> Worker:
-            return self.new_probe_client(node, timeout_s, make)
-
-        lanes = Lanes(self.routing.nodes, per_node, self.connect, new_worker, self._cluster.pids)
-        self._lanes.append(lanes)
-        return lanes
 
     def new_load(self, rate: float | None = None) -> Load:
         """Return a new load, not yet started; it continues the requests of the one before."""
@@ -100,7 +90,7 @@ class ClientPool:
 
     def new_client(self, node: str) -> Worker:
         """Return an additional client, pinned to `node`, for the operations of a test."""
-        worker = self._new_worker(node, self.connect, self._plan.config.timeout_s)
+        worker = self.new_worker(node, self._plan.config.timeout_s)
         self._workers.append(worker)
         return worker
 
@@ -109,25 +99,32 @@ class ClientPool:
         timeout_s = self._plan.config.timeout_s
         return RepeatableCommand(op, next(self._processes), self.workload, self._recorder, self.connect, timeout_s)
 
-    def new_probe_client(self, node: str, timeout_s: float, make: MakeClient) -> Worker:
-        """Return a client for `perform_probe`. The caller closes it."""
-        return self._new_worker(node, lambda node, process: BoundedClient(make(node, process), timeout_s), timeout_s)
+    def new_worker(self, node: str, timeout_s: float, make: MakeClient | None = None) -> Worker:
+        """Return a client with a connection of its own, for `Sender.send_with`. The caller closes it."""
+        return Worker(
+            node,
+            processes=self._processes,
+            make=make or self.connect,
+            recorder=self._recorder,
+            reads=self.workload.reads,
+            timeout_s=timeout_s,
+            clock=self._clock,
+            is_bounded=True,
+        )
 
-    def perform_probe(self, worker: Worker, op: Invocation) -> bool:
-        """Send and record one operation; return False if `end_probes` came before its outcome."""
+    def send_probe(self, worker: Worker, op: Invocation) -> Answer | None:
+        """Send and record one operation; return None if `end_probes` came before its outcome."""
         with self._lock:
             waiting = self._probes
             if waiting is None:
-                return False
+                return None
             waiting.add(worker)
         try:
-            outcome = worker.perform(op)
+            answer = self.sender.send_with(worker, op)
         finally:
             with self._lock:
                 waiting.discard(worker)
-        if outcome is not None:
-            self.workload.on_answer(-1, op, outcome, thaw(worker.reply.result) if worker.reply else None)
-        return outcome is not None
+        return answer if self._probes is waiting else None
 
     def resume_probes(self) -> None:
         """Record probes again after `end_probes`."""
@@ -144,17 +141,6 @@ class ClientPool:
                 worker.retire()
         close_clients(waiting)
 
-    def _new_worker(self, node: str, make: MakeClient, timeout_s: float) -> Worker:
-        return Worker(
-            node,
-            processes=self._processes,
-            make=make,
-            recorder=self._recorder,
-            reads=self.workload.reads,
-            timeout_s=timeout_s,
-            clock=self._clock,
-        )
-
     @property
     def failure(self) -> Exception | None:
         """Why a load cannot continue, if one cannot."""
@@ -165,36 +151,30 @@ class ClientPool:
         for load in self.loads:
             load.close()
         close_clients(self._workers)
-        for lanes in self._lanes:
-            lanes.close()
+        self.sender.clients.close()
 
     def connect(self, node: str, process: int) -> Client:
         """Return an unopened client of the adapter."""
-        client = GuardedClient(self._plan.system.client(self._cluster.node(node), process))
+        client = self._plan.system.client(self._cluster.node(node), process)
         self.starts_programs = client.start_s > 0
         return HeldBackClient(client, self._cluster) if self._plan.system.restores_online else client
 
 
-class HeldBackClient(Client):
+class HeldBackClient(GuardedClient):
     """A client that sends nothing to a cluster that waits for its backup: an operator would keep users away, too."""
 
     def __init__(self, client: Client, cluster: Cluster) -> None:
-        self.start_s, self.keeps_s = client.start_s, client.keeps_s
-        self._client = client
+        super().__init__(client)
         self._cluster = cluster
 
     def open(self) -> None:
         self._admit()
-        self._client.open()
+        super().open()
 
     def invoke(self, op: Invocation) -> Reply:
         self._admit()
-        return self._client.invoke(op)
-
-    def close(self) -> None:
-        self._client.close()
+        return super().invoke(op)
 
     def _admit(self) -> None:
         if self._cluster.is_restoring:
             raise DefiniteError("not sent: the cluster is being restored")
-        self._client.timeout_s = self.timeout_s

@@ -11,9 +11,9 @@ from typing import Any
 
 from capsize.cluster.request_ids import Transcript
 from capsize.history.cluster.sent_again import SENT_AGAIN
-from capsize.history.operation import Invocation, Outcome, thaw
+from capsize.history.operation import Invocation, Outcome
 from capsize.history.recorder import Recorder
-from capsize.run.clients.sent import Sent
+from capsize.run.clients.answer import Answer
 from capsize.run.clients.worker import MakeClient, Worker
 from capsize.workloads import Workload
 from capsize.workloads.framework.spec_workload import SpecWorkload
@@ -40,11 +40,11 @@ class RepeatableCommand:
             node, make, timeout_s, itertools.repeat(process)
         )
         self._transcript = Transcript()
-        self._unknown: Sent | None = None
+        self._unknown: Answer | None = None
         """The first send, while the operation is open."""
         self._outcome: Outcome | None = None
 
-    def send(self, node: str) -> Sent:
+    def send(self, node: str) -> Answer:
         """Send the command for the first time."""
         self._recorder.invoke(self._process, self._op, node)
         sent = self._ask(node, may_continue=True)
@@ -52,7 +52,7 @@ class RepeatableCommand:
             self._unknown = sent
         else:
             self._complete(sent)
-        self._workload.on_answer(-1, self._op, sent.outcome, thaw(sent.result))
+        self._workload.on_answer(-1, self._op, sent.outcome, sent.result)
         return sent
 
     def send_again(self, node: str) -> bool:
@@ -70,7 +70,7 @@ class RepeatableCommand:
             return False
         return may_send_again(self._recorder)
 
-    def _repeat(self, node: str) -> Sent:
+    def _repeat(self, node: str) -> Answer:
         command = self._transcript.command
         assert command is not None
         answered = len(command.replies)
@@ -88,10 +88,10 @@ class RepeatableCommand:
         self._recorder.nemesis(SENT_AGAIN, line)
         return sent
 
-    def _ask(self, node: str, *, may_continue: bool) -> Sent:
+    def _ask(self, node: str, *, may_continue: bool) -> Answer:
         with self._new_worker(node) as worker, self._transcript.sending(may_continue=may_continue):
             return worker.send(self._op)
 
-    def _complete(self, sent: Sent) -> None:
+    def _complete(self, sent: Answer) -> None:
         self._outcome = sent.outcome
         sent.record(self._recorder, self._process)

@@ -1,6 +1,6 @@
 """One client of a run: it is pinned to a node, asks one operation at a time, and records each before and after.
 
-Every request of a run, of its probes and of the doctor goes through a worker, which alone decides the outcome.
+Every operation of a history goes through a worker, which alone decides the outcome.
 Outcomes are Jepsen's (docs/reference/history-format.md). After `info` the client continues under a new process id,
 because the old process may still be carrying out the operation.
 """
@@ -10,16 +10,16 @@ import threading
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import Any
 
-from capsize.cluster.client import GRACE_S, BoundedClient, Client
+from capsize.cluster.client import GRACE_S, BoundedClient, Client, GuardedClient
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.protocols.json_lines import NotKnown, is_answer
 from capsize.cluster.request_ids import Transcript
 from capsize.errors import AdapterError, DefiniteError, NotLeader, in_words
 from capsize.history.clock import Clock, MonotonicClock
-from capsize.history.operation import Invocation, Outcome, Reply, freeze
+from capsize.history.operation import Invocation, Outcome, freeze, thaw
 from capsize.history.recorder import Recorder
 from capsize.history.unknown_replies import unknown_reply
-from capsize.run.clients.sent import Sent, never_arrived
+from capsize.run.clients.answer import Answer, never_arrived
 from capsize.run.monitors.machine_watch import note_error
 from capsize.supervisor import SupervisedThread
 from capsize.waiter import IDLE, Waiter
@@ -36,7 +36,7 @@ class Worker:
     `processes` yields process ids that are unique in this history. No id ever has two open operations, whatever
     threads call `perform`: one that finds the worker busy abandons the earlier call, and gets a new id and connection.
     Without a `recorder`, it records nothing. It reconnects after each failure, unless it `stays_connected` after one
-    that can have no late answer.
+    that can have no late answer. If it `is_bounded`, its calls return in time, so no other thread has to watch it.
     """
 
     def __init__(
@@ -50,10 +50,11 @@ class Worker:
         timeout_s: float,
         clock: Clock,
         stays_connected: bool = False,
+        is_bounded: bool = False,
     ) -> None:
         self.node = node
         self.process = next(processes)
-        self.last: Sent | None = None
+        self.last: Answer | None = None
         """How the last operation ended; None while it runs."""
         self.refusals = 0
         """Final reads in a row that the node refused; a follower may refuse them."""
@@ -68,6 +69,7 @@ class Worker:
         self.timeout_s = timeout_s
         self._clock = clock
         self._stays_connected = stays_connected
+        self._is_bounded = is_bounded
         self._client: Client | None = None
         self._lock = threading.RLock()
         self._epoch = 0
@@ -91,19 +93,17 @@ class Worker:
         recorder: Recorder | None = None,
         clock: Clock | None = None,
     ) -> Worker:
-        """Return a worker for `send`, which no other thread has to watch: its calls return in time.
-
-        It stays connected after a refusal, because a new client may have to start a program.
-        """
+        """Return a bounded worker that stays connected after a refusal: a new client may have to start a program."""
         return cls(
             node,
             processes=processes,
-            make=lambda node, process: BoundedClient(make(node, process), timeout_s),
+            make=make,
             recorder=recorder,
             reads=reads,
             timeout_s=timeout_s,
             clock=clock or MonotonicClock(),
             stays_connected=True,
+            is_bounded=True,
         )
 
     def with_timeout(self, timeout_s: float) -> Worker:
@@ -117,52 +117,31 @@ class Worker:
             timeout_s=timeout_s,
             clock=self._clock,
             stays_connected=self._stays_connected,
+            is_bounded=self._is_bounded,
         )
-
-    @property
-    def outcome(self) -> Outcome | None:
-        """The outcome of the last operation; None while it runs."""
-        return None if (last := self.last) is None else last.outcome
-
-    @property
-    def reply(self) -> Reply | None:
-        """The reply to the last operation, if it is ok."""
-        return last.reply if (last := self.last) is not None and last.outcome == "ok" else None
-
-    @property
-    def error(self) -> str | None:
-        """Why the last operation is not ok."""
-        return None if (last := self.last) is None else last.error
-
-    @property
-    def raised(self) -> BaseException | None:
-        """The exception behind `error`."""
-        return None if (last := self.last) is None else last.raised
-
-    @property
-    def was_sent(self) -> bool:
-        """Whether the client was connected, and got the last operation."""
-        return (last := self.last) is not None and last.asked_ns is not None
 
     @property
     def epoch(self) -> int:
         """Grows each time the worker's thread is abandoned; a thread of an older epoch must end."""
         return self._epoch
 
-    def send(self, op: Invocation, *, record: bool = True, is_last: bool = False) -> Sent:
-        """Like `perform`, but return a `Sent` with all details of the outcome.
+    def send(
+        self, op: Invocation, *, record: bool = True, is_last: bool = False, together: threading.Barrier | None = None
+    ) -> Answer:
+        """Like `perform`, but always return an answer: after `retire`, the one that the history has got.
 
-        With `record=False`, the caller can record the outcome later with `Sent.record`. With `is_last`, even a failed
-        client stays open until `close`, so that its disconnect does not count as part of the request.
+        With `record=False`, the caller can record the outcome later with `Answer.record`. With `is_last`, even a failed
+        client stays open until `close`, so that its disconnect does not count as part of the request. With `together`,
+        the request of a bounded worker leaves at the same instant as another one.
         """
         earlier = self.last
-        self.perform(op, record=record, is_last=is_last)
-        if (sent := self.last) is None or sent is earlier:
+        self.perform(op, record=record, is_last=is_last, together=together)
+        if (answer := self.last) is None or answer is earlier:
             closed = TimeoutError("the client was closed")
-            return Sent(op, self.node, "fail", error=str(closed), raised=closed)
-        if sent.raised is not None and not isinstance(sent.raised, Exception):  # a signal to the caller's thread
-            raise sent.raised
-        return sent
+            return Answer("fail", error=str(closed), op=op, node=self.node, raised=closed)
+        if answer.raised is not None and not isinstance(answer.raised, Exception):  # a signal to the caller's thread
+            raise answer.raised
+        return answer
 
     def perform(
         self,
@@ -173,8 +152,9 @@ class Worker:
         record: bool = True,
         is_last: bool = False,
         may_repeat: Callable[[], bool] | None = None,
-    ) -> Outcome | None:
-        """Run `op` and record its outcome; return it, or None if this thread was abandoned meanwhile.
+        together: threading.Barrier | None = None,
+    ) -> Answer | None:
+        """Run `op` and record its outcome; return the answer, or None if this thread was abandoned meanwhile.
 
         A thread that passes the `epoch` in which it got the worker sends nothing after `take_back`. If the outcome of a
         command with a request id is unknown and `may_repeat()` holds, the command is sent to the node once more.
@@ -189,44 +169,55 @@ class Worker:
             self._current, self._is_recorded, self._busy_since_ns = op, record, self._clock.now_ns()
             self.last = None
         if may_repeat is None:
-            sent, client = self._ask(client, process, op, final=final)
+            answer, client = self._ask(client, process, op, final=final, together=together)
         else:
-            sent, client = self._ask_twice(client, process, op, epoch, may_repeat)
-        is_over = sent.asked_ns is not None and (sent.is_definite or sent.unknown_reply is not None)
-        is_kept = sent.outcome == "ok" or is_last or (is_over and self._stays_connected)
+            answer, client = self._ask_twice(client, process, op, epoch, may_repeat)
+        is_over = answer.asked_ns is not None and (answer.is_definite or answer.unknown_reply is not None)
+        is_kept = answer.outcome == "ok" or is_last or (is_over and self._stays_connected)
         with self._lock:
             if self._epoch == epoch:
                 self._client = client if is_kept else None
-                self._complete(sent)
-                if sent.outcome == "info":
+                self._complete(answer)
+                if answer.outcome == "info":
                     self.process = next(self._processes)
-                is_refused = sent.outcome != "ok" and sent.meta is not None and sent.meta.get("refused")
+                is_refused = answer.outcome != "ok" and answer.meta is not None and answer.meta.get("refused")
                 self.refusals = self.refusals + 1 if is_refused else 0
                 if is_kept:
                     self._busy_since_ns = None
-                    return sent.outcome
+                    return answer
                 self._busy_since_ns = self._clock.now_ns()
         _close(client)  # not under the lock: closing may block while a fault pauses the server
         with self._lock:
             if self._epoch != epoch:
                 return None
             self._busy_since_ns = None
-        return sent.outcome
+        return answer
 
-    def _ask(self, client: Client | None, process: int, op: Invocation, *, final: bool) -> tuple[Sent, Client | None]:
+    def _ask(
+        self,
+        client: Client | None,
+        process: int,
+        op: Invocation,
+        *,
+        final: bool = False,
+        together: threading.Barrier | None = None,
+    ) -> tuple[Answer, Client | None]:
         """Connect if there is no client, send `op`, and decide the outcome. Return it with the client."""
-        reply, result, error, asked_ns = None, None, None, None
+        reply, frozen, error, asked_ns = None, None, "", None
         outcome: Outcome
         meta: Mapping[str, Any] | None = None
         raised: BaseException | None = None
         try:
             if client is None:
-                client = self._newest_client = self._make(self.node, process)
+                client = self._newest_client = self._new_client(process)
                 client.timeout_s, self.extra_s = self.timeout_s, client.start_s + client.keeps_s
                 self._open(client)
             asked_ns = self._clock.now_ns()
-            reply = client.invoke(op)
-            outcome, result, meta = "ok", freeze(reply.result), reply.meta
+            if together is not None and isinstance(client, BoundedClient):
+                reply = client.invoke(op, together)
+            else:
+                reply = client.invoke(op)
+            outcome, frozen, meta = "ok", freeze(reply.result), reply.meta
         except DefiniteError as definite:
             note_error(definite)
             outcome, error, raised = "fail", str(definite), definite
@@ -246,15 +237,32 @@ class Worker:
             elif final and certain and asked and unknown_reply(error) is not None:  # the node has answered
                 meta = {"refused": True}
         took_s = 0.0 if asked_ns is None else (self._clock.now_ns() - asked_ns) / 1e9
-        return Sent(op, self.node, outcome, result, reply, error, raised, asked_ns, meta, took_s), client
+        result = thaw(reply.result) if reply is not None and outcome == "ok" else None
+        return Answer(
+            outcome,
+            result,
+            error,
+            op=op,
+            node=self.node,
+            frozen=frozen,
+            reply=reply,
+            raised=raised,
+            asked_ns=asked_ns,
+            meta=meta,
+            took_s=took_s,
+        ), client
+
+    def _new_client(self, process: int) -> Client:
+        client = self._make(self.node, process)
+        return BoundedClient(client, self.timeout_s) if self._is_bounded else GuardedClient(client)
 
     def _ask_twice(
         self, client: Client | None, process: int, op: Invocation, epoch: int, may_repeat: Callable[[], bool]
-    ) -> tuple[Sent, Client | None]:
+    ) -> tuple[Answer, Client | None]:
         """Like `_ask`, but after an unknown outcome send the command again, through a new client."""
         transcript = Transcript()
         with transcript.sending():
-            first, client = self._ask(client, process, op, final=False)
+            first, client = self._ask(client, process, op)
         is_unknown = first.outcome == "info" and isinstance(first.raised, Exception)  # and not a signal
         if not is_unknown or transcript.command is None or not may_repeat():
             return first, client
@@ -264,13 +272,13 @@ class Worker:
             self._busy_since_ns = self._clock.now_ns()
         _close(client)
         with transcript.sending():
-            second, client = self._ask(None, process, op, final=False)
+            second, client = self._ask(None, process, op)
         return first.followed_by(second), client
 
-    def _complete(self, sent: Sent) -> None:
-        self._current, self.last = None, sent
+    def _complete(self, answer: Answer) -> None:
+        self._current, self.last = None, answer
         if self._is_recorded and self._recorder is not None:
-            sent.record(self._recorder, self.process)
+            answer.record(self._recorder, self.process)
 
     def _open(self, client: Client) -> None:
         began_ns = self._clock.now_ns()
@@ -300,7 +308,9 @@ class Worker:
             if op is not None:
                 outcome: Outcome = "fail" if op.f in self.reads else "info"
                 error = f"the client did not come back within {waited_s:.1f} s"
-                self._complete(Sent(op, self.node, outcome, error=error, raised=TimeoutError(error), asked_ns=since_ns))
+                self._complete(
+                    Answer(outcome, error=error, op=op, node=self.node, raised=TimeoutError(error), asked_ns=since_ns)
+                )
             self.process = next(self._processes)
             return True
 

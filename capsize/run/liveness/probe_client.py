@@ -4,8 +4,8 @@ from collections.abc import Callable
 from typing import Any
 
 from capsize.history.operation import Invocation
+from capsize.run.clients.answer import Answer
 from capsize.run.clients.pool import ClientPool
-from capsize.run.clients.sent import Sent
 from capsize.run.clients.worker import MakeClient, Worker
 from capsize.run.liveness.probe_choice import ProbeRequest, Record
 
@@ -30,7 +30,7 @@ class ProbeClient:
         self._unrecorded, self._make, self._pool, self._record = unrecorded, make, pool, record
         self._recorded: Worker | None = None
 
-    def send(self, request: ProbeRequest) -> Sent | None:
+    def send(self, request: ProbeRequest) -> Answer | None:
         """Send a request; return None if the history takes no more operations of probes."""
         if request.record is Record.OPERATION:
             return self._send_as_operation(request.op)
@@ -40,18 +40,18 @@ class ProbeClient:
                 return sent
         return self._send_unrecorded(request.op, request.record)
 
-    def _send_unrecorded(self, op: Invocation, record: Record) -> Sent:
+    def _send_unrecorded(self, op: Invocation, record: Record) -> Answer:
         if record is Record.LINE:
             request = {"f": op.f, "key": op.key, "value": op.value}
             self._record(REPEATED, {"node": self._unrecorded.node, "request": request})
         return self._unrecorded.send(op)
 
-    def _send_as_operation(self, op: Invocation) -> Sent | None:
+    def _send_as_operation(self, op: Invocation) -> Answer | None:
         if self._pool is None:
             return None
         if self._recorded is None:
-            self._recorded = self._pool.new_probe_client(self._unrecorded.node, self._unrecorded.timeout_s, self._make)
-        return self._recorded.last if self._pool.perform_probe(self._recorded, op) else None
+            self._recorded = self._pool.new_worker(self._unrecorded.node, self._unrecorded.timeout_s, self._make)
+        return self._pool.send_probe(self._recorded, op)
 
     def close(self) -> None:
         """Disconnect, also while a request waits. Safe from any thread."""

@@ -29,9 +29,9 @@ from capsize.errors import CapsizeError, StoreError
 from capsize.history.clock import Clock
 from capsize.history.operation import Invocation, Outcome
 from capsize.history.recorder import Recorder
+from capsize.run.clients.answer import Answer
 from capsize.run.clients.client_process import ClientProcesses
 from capsize.run.clients.pool import ClientPool
-from capsize.run.clients.sent import Sent
 from capsize.run.clients.worker import MakeClient, Worker, clients_of, is_client_bug
 from capsize.run.liveness.deadlines import Deadlines
 from capsize.run.liveness.duties import Duties
@@ -84,12 +84,12 @@ def _log_failure(task: Future[Any]) -> None:
         log.debug("a probe or a measurement broke", exc_info=error)
 
 
-def _is_about_node(sent: Sent) -> bool:
+def _is_about_node(sent: Answer) -> bool:
     """Return whether a failure has nothing to do with the request: the node was not reached, or does not lead."""
     return sent.asked_ns is None or sent.is_not_leader
 
 
-def _has_broken(sent: Sent) -> bool:
+def _has_broken(sent: Answer) -> bool:
     return sent.raised is not None and is_client_bug(sent.raised)
 
 
@@ -271,7 +271,9 @@ class Probes:
             return failure._replace(error=TimeoutError(str(sent.raised)))
         return failure
 
-    def _send(self, request: ProbeRequest, node: str, timeout_s: float, make: MakeClient | None = None) -> Sent | None:
+    def _send(
+        self, request: ProbeRequest, node: str, timeout_s: float, make: MakeClient | None = None
+    ) -> Answer | None:
         with self.client(node, timeout_s, make) as client:
             return client.send(request)
 
@@ -285,7 +287,7 @@ class Probes:
             return
         timeout_s = max(self.timeout_s, self.limits.suspect_s)
 
-        def ask(node: str) -> Sent | None:
+        def ask(node: str) -> Answer | None:
             request = self.choose(duty, node, 0) if read is None else ProbeRequest(read, Record.NOTHING)
             return None if request is None else self._send(request, node, timeout_s, processes.client)
 
@@ -296,7 +298,7 @@ class Probes:
         value["broke"] = all(map(_has_broken, ended))
         self.record(NEW_PROCESS, value)
 
-    def _doubt(self, request: ProbeRequest, node: str, sent: Sent) -> str | None:
+    def _doubt(self, request: ProbeRequest, node: str, sent: Answer) -> str | None:
         """Return why a failed probe proves nothing; None if it counts."""
         if sent.asked_ns is None:
             return UNSENT if self.starts_programs and not is_answer(sent.raised) else None
@@ -315,7 +317,7 @@ class Probes:
         for node in self.limits.with_clients(nodes) or self.limits.with_clients(self.nodes):
             self.begin(f"write-{node}", partial(write, node))
 
-    def _record_probe(self, duty: Duty, sent: Sent, value: dict[str, Any], *, is_refusal: bool = False) -> None:
+    def _record_probe(self, duty: Duty, sent: Answer, value: dict[str, Any], *, is_refusal: bool = False) -> None:
         node, outcome = sent.node, sent.outcome
         if outcome != "ok":
             value["error"] = sent.error

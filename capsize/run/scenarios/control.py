@@ -1,8 +1,9 @@
 """The basic operations of a session: finding the leader, waiting, sending requests and cutting links."""
 
-from collections.abc import Callable, Collection, Generator, Iterable, Mapping
+from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping
 from concurrent.futures import Future
 from contextlib import AbstractContextManager
+from dataclasses import replace
 from typing import Any, Literal
 
 from capsize.checker.liveness.duty import Duty
@@ -19,7 +20,7 @@ from capsize.nemesis.catching_up import Goal
 from capsize.nemesis.faults import choose
 from capsize.nemesis.faults.membership import MembershipNotes
 from capsize.nemesis.faults.partition import Partition
-from capsize.run.clients.lanes import Answer
+from capsize.run.clients.answer import Answer
 from capsize.run.clients.sender import Sender
 from capsize.run.cluster_run import ClusterRun
 from capsize.run.liveness.last_requests import LastRequests
@@ -49,8 +50,6 @@ ENTRY_S = 0.4
 """How long to wait for such an entry. With an even number of voters a cut can keep it from committing."""
 BESIDE_S = 30.0
 """How long a call of `beside` may outlast its scenario, after the time that the cluster gets to recover."""
-MAX_LANES = 64
-"""The most requests that may be open on one node."""
 
 
 class NoLeader(NotLanded, AdapterError):
@@ -99,8 +98,7 @@ class ClusterControl:
         """Create the session's nemesis and clients; call it once the cluster runs."""
         run = self.run
         self.nemesis, self.waiter = ManualNemesis(run), run.waiter
-        lanes = run.clients.new_lanes(MAX_LANES, run.plan.scenario_timeout_s)
-        self.sender = Sender(run.plan.workload, lanes, run.clients.routing, self.waiter, run.probes.limits.cluster_s)
+        self.sender = replace(run.clients.sender, waiter=self.waiter, timeout_s=run.probes.limits.cluster_s)
         if self.has_disk:
             counts = run.cluster.at_once(lambda node: node.disk.counts()).values()
             self.unrelated_operations = {name for each in counts if not isinstance(each, Exception) for name in each}
@@ -414,21 +412,23 @@ class ClusterControl:
         the leader.
         """
         self.require(not self.waiter.is_cancelled, "the run ended first")
-        sender, node = self.sender, self._leader if via is None else self.node(via)
+        node = self._leader if via is None else self.node(via)
         if node is None or node not in self.run.cluster.client_nodes:
-            return sender.send(op)
-        answer = sender.send_to(op, node.name)
-        end_s = self.waiter.now_s() + self.run.probes.limits.usual_s
-        while not sender.is_final(op, answer):
-            op = sender.workload.recordable_repetition(op) or op
-            if via is None:
-                self._leader = None
-                return sender.send(op)
-            if node is not self._leader or self.waiter.now_s() > end_s or self.status(node).role != "leader":
-                break
-            self.sleep(POLL_S if not sender.clients.start_s else sender.retry_s / 3)
-            answer = sender.send_to(op, node.name)
+            return self.sender.send(op)
+        if via is not None:
+            return self.sender.send(op, self._while_leading(node))
+        answer = self.sender.send(op, first=node.name)
+        if answer.node != node.name and self._leader is node:
+            self._leader = None
         return answer
+
+    def _while_leading(self, node: Node) -> Iterator[str]:
+        """A route to one node: once, and again for as long as the node is the leader."""
+        yield node.name
+        end_s = self.waiter.now_s() + self.run.probes.limits.usual_s
+        while node is self._leader and self.waiter.now_s() <= end_s and self.status(node).role == "leader":
+            self.sleep(self.sender.retry_s / 3 if self.sender.clients.start_s else POLL_S)
+            yield node.name
 
     def append_entry(self, leader: Node) -> None:
         """Make the leader append one entry by sending a probe write, and wait briefly for the answer."""

@@ -8,7 +8,7 @@ from contextlib import AbstractContextManager
 
 from capsize.errors import Refused
 from capsize.history.operation import Invocation, Outcome
-from capsize.run.clients.lanes import Answer
+from capsize.run.clients.answer import Answer
 from capsize.run.scenarios.control import ClusterControl
 from capsize.run.scenarios.objects import Objects, Via
 

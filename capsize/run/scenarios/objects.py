@@ -9,8 +9,8 @@ from itertools import islice
 from capsize.cluster.client import in_background
 from capsize.cluster.request_ids import NEEDS_REQUEST_IDS
 from capsize.errors import Refused
-from capsize.history.operation import Invocation, thaw
-from capsize.run.clients.lanes import Answer
+from capsize.history.operation import Invocation
+from capsize.run.clients.answer import Answer
 from capsize.run.plan.scenarios import OBJECTS_AT_ONCE
 from capsize.run.scenarios.answers import Answers
 from capsize.run.scenarios.control import ClusterControl, Nodes
@@ -117,7 +117,7 @@ class Objects:
         node = self._receiver(via)
         for sending in [session.beside(partial(command.send, node)) for command in commands]:
             sent = sending.result()
-            self._source.note(sent.op, sent.outcome, thaw(sent.result))
+            self._source.note(sent.op, sent.outcome, sent.result)
 
         def send_again(via: Via = None) -> int:
             node = self._receiver(via)

@@ -22,7 +22,7 @@ def race_with_scripts(session: ClusterControl, rng: Random) -> None:
     scripts = session.run.clients.player
     if scripts is None or not scripts.workload.has_scripts:
         return
-    player = replace(scripts, clients=session.sender.clients, waiter=session.waiter)
+    player = replace(scripts, waiter=session.waiter)
     collisions, deadlines = (
         Deck({f"{event}:{name}": script for name, script in player.workload.exploration.scripts(event).items()}, rng)
         for event in (Event.COLLISION, Event.DEADLINE)
@@ -38,7 +38,7 @@ def keep_objects_busy(session: ClusterControl) -> None:
     scripts = session.run.clients.player
     if scripts is None or not scripts.workload.delays:
         return
-    player = replace(scripts, clients=session.sender.clients, waiter=session.waiter)
+    player = replace(scripts, waiter=session.waiter)
     busy = BusyObjects(TimedObjects(player, session.run.clock, session.run.probes.limits))
     if not busy.start():
         return

@@ -1,23 +1,20 @@
 """A client for scenarios and tests: each operation is recorded before it is sent, and its outcome before it returns."""
 
 import threading
-from dataclasses import dataclass
+from dataclasses import replace
 from typing import Any
 
 from capsize.checker.spec.arguments import Arguments
 from capsize.errors import no_such
-from capsize.history.operation import Invocation, Outcome, Value, freeze, thaw
+from capsize.history.operation import Invocation, Value, freeze, thaw
+from capsize.run.clients.answer import Answer
+from capsize.run.clients.sender import Sender
 from capsize.run.clients.worker import Worker
 from capsize.run.scenarios.frozen_results import comparable
 from capsize.run.scenarios.manual_nemesis import NotLanded
-from capsize.supervisor import SupervisedThread
-from capsize.waiter import Waiter
-from capsize.workloads import Workload
 from capsize.workloads.framework.spec_workload import SpecWorkload
 
 RETRY_S = 0.1
-
-POLL_S = 0.05
 
 
 class NotDone(Exception):
@@ -28,15 +25,6 @@ class NotKnown(Exception):
     """The outcome of the operation is unknown (`info`): it may take effect later."""
 
 
-@dataclass(frozen=True, slots=True)
-class Answer:
-    """The outcome of one operation: `ok` with its result, `fail` or `info` with an error."""
-
-    outcome: Outcome
-    result: Value = None
-    error: str = ""
-
-
 class RecordedClient:
     """One logical process, pinned to a node. It runs one operation at a time; other threads wait.
 
@@ -44,11 +32,10 @@ class RecordedClient:
     With `is_plain` its results are lists and dicts, and otherwise hashable values that equal these.
     """
 
-    def __init__(self, worker: Worker, workload: Workload, waiter: Waiter, *, is_plain: bool = False) -> None:
-        self._result_of = thaw if is_plain else comparable
-        self._worker, self._waiter = worker, waiter
-        self._words = frozenset[str]() if workload.model is None else workload.model.words
-        self._workload = workload
+    def __init__(self, worker: Worker, sender: Sender, *, is_plain: bool = False) -> None:
+        self._is_plain = is_plain
+        self._worker, self._sender, self._waiter, self._workload = worker, sender, sender.waiter, sender.workload
+        self._words = frozenset[str]() if self._workload.model is None else self._workload.model.words
         self._turn = threading.Lock()
 
     @property
@@ -63,15 +50,8 @@ class RecordedClient:
             raise no_such(f"operation of the workload {self._workload.name}", f, self._words)
         op = Invocation(f, key, self._argument(f, value))
         with self._turn:
-            caller = SupervisedThread("test-client", self._worker.perform, op)
-            caller.start()
-            while caller.is_alive() and not self._worker.abandon_if_stuck():
-                caller.join(POLL_S)
-            outcome, reply, error = self._worker.outcome, self._worker.reply, self._worker.error or ""
-        if outcome is None:  # the operation was not recorded
-            return Answer("info", None, error)
-        self._workload.on_answer(-1, op, outcome, thaw(reply.result) if reply is not None else None)
-        return Answer(outcome, self._result_of(reply.result) if reply is not None else None, error)
+            answer = self._sender.send_with(self._worker, op)
+        return answer if self._is_plain else replace(answer, result=comparable(answer.frozen))
 
     def _argument(self, f: str, value: object) -> Any:
         """Return the value of a request. A client gets the arguments of a class's method as a mapping."""
@@ -90,7 +70,8 @@ class RecordedClient:
         while True:
             answer = self.invoke(f, key, value)
             if answer.outcome == "ok":
-                return answer.result
+                result: Value = answer.result
+                return result
             is_late = self._waiter.now_s() >= deadline
             if not self._waiter.sleep(0.0 if is_late else RETRY_S, "a node that serves"):
                 raise NotLanded("the run ended first")

@@ -423,7 +423,7 @@ class Session(ClusterControl):
         pinned = serving[self._clients % len(serving)] if node is None else self.node(node)
         self._clients += 1
         worker = self.run.clients.new_client(pinned.name)
-        return RecordedClient(worker, self.run.plan.workload, self.waiter, is_plain=self._within is not None)
+        return RecordedClient(worker, self.sender, is_plain=self._within is not None)
 
     # -- the end of a scenario ---------------------------------------------------------------------------------------
     def expect(self, condition: object, message: str, *, in_time: bool = False) -> None:

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from capsize.checker.cases.script import Action, AwaitTimer, Script, Send
 from capsize.history.recorder import Recorder
-from capsize.run.clients.lanes import NOT_SENT, Answer
+from capsize.run.clients.answer import NOT_SENT, Answer
 from capsize.run.clients.sender import Sender
 from capsize.workloads.framework.spec_objects import ServerObject
 from capsize.workloads.framework.spec_workload import SpecWorkload

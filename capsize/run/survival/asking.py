@@ -15,7 +15,7 @@ from capsize.errors import in_words
 from capsize.history.operation import Invocation, thaw
 from capsize.history.recorder import Recorder
 from capsize.history.unknown_replies import may_be_answer
-from capsize.run.clients.sent import Sent
+from capsize.run.clients.answer import Answer
 from capsize.run.clients.worker import Worker, clients_of
 from capsize.waiter import Waiter
 
@@ -23,7 +23,7 @@ MAX_FAILURES = 3
 """After this many requests in a row without any response, a node is asked again only in the next round."""
 STATUS_FIELDS = ("leader", "term", "commit_index", "applied_index", "last_index")
 
-Send = Callable[[str, Invocation], Sent]
+Send = Callable[[str, Invocation], Answer]
 
 
 class Asker:
@@ -66,7 +66,7 @@ class Asker:
             leader = None
         return Round(0, answers, {node: _fields(each) for node, each in statuses.items()}, errors, leader=leader)
 
-    def send(self, node: str, request: Invocation, *, record: bool = False) -> Sent:
+    def send(self, node: str, request: Invocation, *, record: bool = False) -> Answer:
         """Send one request to a node."""
         if node not in self._workers:
             self._workers[node] = self._new_worker(node)
@@ -91,7 +91,7 @@ class Asker:
                 continue
             sent = send(node, query)
             if sent.outcome == "ok":
-                answers[query], failures = thaw(sent.result), 0
+                answers[query], failures = thaw(sent.frozen), 0
                 continue
             has_responded = sent.asked_ns is not None and (sent.is_definite or may_be_answer(sent.unknown_reply))
             last_error, failures = sent.error, 0 if has_responded else failures + 1

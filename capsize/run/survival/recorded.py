@@ -10,7 +10,7 @@ from capsize.checker.survival.by_model import SETTLED
 from capsize.history.columns import History
 from capsize.history.operation import Invocation, Outcome, thaw
 from capsize.history.recorder import Recorder
-from capsize.run.clients.sent import Sent
+from capsize.run.clients.answer import Answer
 from capsize.run.survival.asking import Asker
 from capsize.workloads import Workload
 
@@ -38,15 +38,15 @@ class RecordedRequests:
             if sent.outcome != "ok":
                 nodes.append(nodes.pop(0))
             if sent.outcome != "fail":
-                self._workload.on_answer(-1, op, sent.outcome, thaw(sent.result))
-                return sent.outcome, thaw(sent.result)
+                self._workload.on_answer(-1, op, sent.outcome, thaw(sent.frozen))
+                return sent.outcome, thaw(sent.frozen)
         return "fail", None
 
     def begin_stage(self) -> None:
         """Let the next answer of each node to each query count as its first."""
         self._answered.clear()
 
-    def query(self, node: str, query: Invocation) -> Sent:
+    def query(self, node: str, query: Invocation) -> Answer:
         """Like `Asker.send`. A query that is not local is an operation until the node has answered it once.
 
         So a wrong first answer after a restart counts, even if the second one is right.
@@ -73,7 +73,7 @@ class RecordedRequests:
             self._processes[node, lane] = next(self._asker.processes)
         return self._processes[node, lane]
 
-    def _send(self, node: str, op: Invocation, *, record: bool = False) -> Sent:
+    def _send(self, node: str, op: Invocation, *, record: bool = False) -> Answer:
         sent = self._asker.send(node, op, record=record)
         if sent.unknown_reply:
             self._unclear.add(node)
@@ -81,7 +81,7 @@ class RecordedRequests:
             self._unclear.discard(node)
         return sent
 
-    def _complete(self, query: Invocation, node: str, lane: int = 0) -> Sent:
+    def _complete(self, query: Invocation, node: str, lane: int = 0) -> Answer:
         """Send a query whose invocation is recorded already."""
         sent = self._send(node, query)
         recorded = replace(sent, meta=SETTLED) if sent.outcome == "ok" else sent

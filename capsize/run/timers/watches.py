@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from random import Random
 
 from capsize.errors import StoreError
-from capsize.history.operation import Value, thaw
+from capsize.history.operation import Value
 from capsize.run.clients.worker import Worker
 from capsize.run.timers.objects import TimedObjects
 from capsize.supervisor import SupervisedThread
@@ -75,9 +75,9 @@ class CatchUp:
                 with self._lock:
                     op = self._watchers.request(number, (), rng)
                 events = None
-                if op is not None and (outcome := worker.perform(op, epoch=epoch)) is not None:
-                    events = thaw(worker.reply.result) if worker.reply else None
+                if op is not None and (answer := worker.perform(op, epoch=epoch)) is not None:
+                    events = answer.result
                     with self._lock:
-                        self._watchers.note(number, op, outcome, events)
+                        self._watchers.note(number, op, answer.outcome, events)
                 if not events:
                     self._waiter.sleep(PAUSE_S, IDLE)

@@ -89,7 +89,7 @@ def test_each_exception_has_its_outcome_and_an_unknown_one_ends_the_process(
     tmp_path: Path, op: Invocation, opened: Exception | None, answer: Any, outcome: str, next_process: int
 ) -> None:
     bench = Bench(tmp_path, lambda: Scripted(opened, answer))
-    assert bench.worker.perform(op) == outcome
+    assert bench.worker.perform(op).outcome == outcome
     assert bench.worker.process == next_process
     invoke, completion = bench.events()
     assert (invoke["type"], invoke["process"], invoke["node"]) == ("invoke", 3, "n4")
@@ -177,7 +177,7 @@ class Unspeakable(Exception):
 @pytest.mark.parametrize("error", [asyncio.CancelledError(), SystemExit(3), KeyboardInterrupt(), Unspeakable()])
 def test_whatever_a_client_raises_its_operation_is_completed(tmp_path: Path, error: BaseException) -> None:
     bench = Bench(tmp_path, lambda: Scripted(None, error))
-    assert bench.worker.perform(WRITE) == "info"
+    assert bench.worker.perform(WRITE).outcome == "info"
     assert [event["type"] for event in bench.events()] == ["invoke", "info"]
     assert type(error).__name__ in bench.events()[1]["error"]
 
@@ -201,7 +201,7 @@ def test_only_the_field_of_an_answer_says_that_a_node_does_not_lead(
     with pytest.raises(DefiniteError) as refusal:
         parse_answer(json.dumps({"id": 1, "type": "fail", "error": "not the leader", **field}).encode(), 1)
     bench = Bench(tmp_path, lambda: Scripted(None, refusal.value))
-    assert (bench.worker.perform(WRITE), bench.events()[1].get("meta")) == ("fail", meta)
+    assert (bench.worker.perform(WRITE).outcome, bench.events()[1].get("meta")) == ("fail", meta)
 
 
 def test_meta_that_is_not_a_dictionary_is_refused(tmp_path: Path) -> None:
@@ -210,7 +210,7 @@ def test_meta_that_is_not_a_dictionary_is_refused(tmp_path: Path) -> None:
             return Reply(7, "n2")  # type: ignore[arg-type]
 
     bench = Bench(tmp_path, Slips)
-    assert bench.worker.perform(READ) == "fail"
+    assert bench.worker.perform(READ).outcome == "fail"
     assert "meta is 'n2'; expected a dict" in bench.events()[1]["error"]
 
 
@@ -343,7 +343,7 @@ def test_two_threads_at_one_worker_never_share_a_process_id(tmp_path: Path) -> N
     first = threading.Thread(target=bench.worker.perform, args=(WRITE,))
     first.start()
     assert asked.wait(60)
-    assert bench.worker.perform(READ) == "ok"
+    assert bench.worker.perform(READ).outcome == "ok"
     answer.set()
     first.join(60)
     assert [(op.process, op.outcome) for op in load_history(bench.path)] == [(3, "info"), (13, "ok")]

@@ -192,7 +192,7 @@ def test_all_sends_are_one_operation(bench, fates, outcome, sends):
 )
 def test_a_client_sends_a_command_again_only_after_an_unknown_outcome(bench, fates, may_repeat, outcome, sends):
     b = bench(Server(*fates))
-    assert b.worker.perform(INCR, may_repeat=lambda: may_repeat) == outcome
+    assert b.worker.perform(INCR, may_repeat=lambda: may_repeat).outcome == outcome
     assert ([op.outcome for op in b.history], len(b.server.received)) == ([outcome], sends)
     assert len(set(b.server.received)) == 1
 

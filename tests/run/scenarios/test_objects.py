@@ -6,7 +6,7 @@ import pytest
 
 from capsize.config import RunConfig
 from capsize.nemesis.scenario import SCENARIOS
-from capsize.run.clients.lanes import Answer
+from capsize.run.clients.answer import Answer
 from capsize.run.plan.planner import plan_run
 from capsize.run.scenarios.objects import Objects
 from capsize.run.scenarios.requests import is_brief

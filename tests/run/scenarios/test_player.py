@@ -17,7 +17,7 @@ from capsize.history import load_history
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.verdict import Axis
 from capsize.nemesis.faults import find
-from capsize.run.clients.lanes import Answer
+from capsize.run.clients.answer import Answer
 from capsize.run.phases.ending import Ending
 from capsize.run.plan.planner import CreatedCluster
 from capsize.run.plan.setup import Setup

@@ -13,7 +13,7 @@ from capsize.config import RunConfig
 from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation, freeze, thaw
 from capsize.history.recorder import Recorder
-from capsize.run.clients.sent import Sent
+from capsize.run.clients.answer import Answer
 from capsize.run.survival import observer as module
 from capsize.spec import Spec, command, query
 from capsize.workloads.framework.spec_workload import workload_of
@@ -71,10 +71,12 @@ class Nodes:
     def send(self, node, asked, record=False):
         answer = self.answer(node, self.since_step_s)
         if answer is SILENT or asked.key in self.unanswered:
-            return Sent(asked, node, "fail", error="timeout")
+            return Answer("fail", op=asked, node=node, error="timeout")
         if isinstance(answer, Refusal):
-            return Sent(asked, node, "fail", error=answer.error, raised=DefiniteError(answer.error), asked_ns=0)
-        return Sent(asked, node, "ok", freeze(answer))
+            return Answer(
+                "fail", op=asked, node=node, error=answer.error, raised=DefiniteError(answer.error), asked_ns=0
+            )
+        return Answer("ok", answer, op=asked, node=node, frozen=freeze(answer))
 
     def ask_all(self, queries, send):
         self.asked, answers, errors = list(queries), {}, {}
@@ -82,7 +84,7 @@ class Nodes:
             for node in self.nodes:
                 sent = (send or self.send)(node, asked)
                 if sent.outcome == "ok" or sent.is_refused:
-                    answer = Refusal(sent.error) if sent.is_refused else thaw(sent.result)
+                    answer = Refusal(sent.error) if sent.is_refused else thaw(sent.frozen)
                     answers.setdefault(frozen(asked), {})[node] = answer
                 else:
                     errors[node] = sent.error

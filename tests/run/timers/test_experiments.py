@@ -65,7 +65,7 @@ class Sound:
         self.workload = workload_of(self.spec)(1, 2)
         routing = Routing(NODES, operations_of(self.workload))
         self.recorder.listeners.append(routing.note)
-        clients = Lanes(NODES, 1, self.connect, self.worker, {})
+        clients = Lanes(NODES, self.worker, {})
         self.objects = TimedObjects(
             Player(clients, routing, self.time, 5, workload=self.workload, recorder=self.recorder), self.time, LIMITS
         )
@@ -73,10 +73,16 @@ class Sound:
     def connect(self, node, process):
         return Connection(self, node)
 
-    def worker(self, node, make):
+    def worker(self, node):
         reads = self.workload.reads
         return Worker(
-            node, processes=self.processes, make=make, recorder=self.recorder, reads=reads, timeout_s=1, clock=self.time
+            node,
+            processes=self.processes,
+            make=self.connect,
+            recorder=self.recorder,
+            reads=reads,
+            timeout_s=1,
+            clock=self.time,
         )
 
     def now_s(self):
@@ -515,7 +521,7 @@ def test_watchers_read_until_they_have_each_event_or_a_silence_is_proved(cluster
     monkeypatch.setattr("capsize.run.timers.watches.MARGIN_S", 120)
     (target,) = cluster.objects.start(cluster.objects.long_kinds)
     cluster.objects.waiter = Waiter()  # the watchers are threads; each watch advances the history's time
-    workers = {number: cluster.worker(node, cluster.connect) for number, node in enumerate(NODES)}
+    workers = {number: cluster.worker(node) for number, node in enumerate(NODES)}
     CatchUp(cluster.objects, Watchers.rereading(Watchers(), workers, [target.key]), workers).run()
     assert [anomaly.name for anomaly in cluster.verdict().anomalies] == names
     assert {op.node for op in cluster.recorder.live.history() if op.f == "watch"} == set(NODES)

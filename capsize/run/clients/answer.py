@@ -1,7 +1,7 @@
 """How one request ended. Only `worker.py` decides that."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import KW_ONLY, dataclass, field, replace
 from typing import Any
 
 from capsize.errors import DefiniteError, NotLeader
@@ -9,26 +9,33 @@ from capsize.history.operation import Invocation, Outcome, Reply, Value
 from capsize.history.recorder import Recorder
 from capsize.history.unknown_replies import UnknownReply, unknown_reply
 
+NO_REQUEST = Invocation("")
+
 
 @dataclass(frozen=True, slots=True)
-class Sent:
-    """A request with its outcome."""
+class Answer:
+    """The outcome of one request: `ok` with its result, `fail` or `info` with an error.
 
-    op: Invocation
-    node: str
+    Only these three fields are public, and only they are compared.
+    """
+
     outcome: Outcome
-    result: Value = None
-    """The frozen result, if the outcome is ok."""
-    reply: Reply | None = None
+    result: Any = None
+    """With plain lists and dicts."""
+    error: str = ""
+    _: KW_ONLY
+    op: Invocation = field(default=NO_REQUEST, compare=False, repr=False)
+    node: str = field(default="", compare=False, repr=False)
+    frozen: Value = field(default=None, compare=False, repr=False)
+    """The result as the history has it."""
+    reply: Reply | None = field(default=None, compare=False, repr=False)
     """What the client returned, even if that was no JSON value."""
-    error: str | None = None
-    """Why the outcome is not ok."""
-    raised: BaseException | None = None
+    raised: BaseException | None = field(default=None, compare=False, repr=False)
     """The exception behind `error`."""
-    asked_ns: int | None = None
+    asked_ns: int | None = field(default=None, compare=False, repr=False)
     """When the connected client got the request; None if it did not connect."""
-    meta: Mapping[str, Any] | None = None
-    took_s: float = 0.0
+    meta: Mapping[str, Any] | None = field(default=None, compare=False, repr=False)
+    took_s: float = field(default=0.0, compare=False, repr=False)
     """From `asked_ns` until the outcome."""
 
     @property
@@ -53,7 +60,7 @@ class Sent:
             return False
         return not self.is_not_leader and self.unknown_reply is None
 
-    def followed_by(self, again: Sent) -> Sent:
+    def followed_by(self, again: Answer) -> Answer:
         """Return the outcome of a command whose own is unknown, after it was sent again with its request id.
 
         Only a success decides anything: after a refusal, the first send may still take effect.
@@ -75,8 +82,11 @@ class Sent:
     def record(self, recorder: Recorder, process: int) -> None:
         """Record the completion. The invocation of `process` must have been recorded before the request was sent."""
         recorder.complete(
-            process, self.op, self.node, self.outcome, result=self.result, error=self.error, meta=self.meta
+            process, self.op, self.node, self.outcome, result=self.frozen, error=self.error, meta=self.meta
         )
+
+
+NOT_SENT = Answer("fail", error="the request was not sent")
 
 
 def never_arrived(error: DefiniteError) -> bool:
