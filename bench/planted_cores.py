@@ -47,8 +47,7 @@ from rediscoveries import ROOT
 
 from capsize.errors import CapsizeError
 from capsize.hunt.search import Search
-from capsize.suite.testbeds.simulated import close, simulated_testbed
-from capsize.suite.testbeds.testbed import Testbed
+from capsize.suite.testbeds.simulated import SimulatedCore, close, simulated_testbed
 from capsize.suite.trial import TrialResult
 
 FIGURES = ROOT / "bench" / "figures" / "planted_cores.jsonl"
@@ -147,7 +146,7 @@ def _run(command: str, folder: Path) -> str:
     return done.stdout
 
 
-def search(core: Testbed, control: Testbed, known: list[str], state: Measurement) -> Iterator[Measurement]:
+def search(core: SimulatedCore, control: SimulatedCore, known: list[str], state: Measurement) -> Iterator[Measurement]:
     """Continue a measurement with the trials of a hunt, and yield it after each.
 
     Every invalid trial goes to `control`. A hunt keeps one for each anomaly, so a bug of the unchanged library would
@@ -165,7 +164,7 @@ def search(core: Testbed, control: Testbed, known: list[str], state: Measurement
         yield state
 
 
-def _count_invalid(state: Measurement, result: TrialResult, control: Testbed, known: list[str]) -> Measurement:
+def _count_invalid(state: Measurement, result: TrialResult, control: SimulatedCore, known: list[str]) -> Measurement:
     name, trial = result.names[0], result.trial
     if result.first_of(known) is not None or control.execute(trial).valid is not True:
         return replace(state, not_counted={**state.not_counted, name: state.not_counted.get(name, 0) + 1})

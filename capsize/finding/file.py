@@ -116,7 +116,7 @@ class Finding:
             return False
         if self.origin is not None:
             return self.origin == other.origin
-        return (self.reproducer.trial.seed, self.fingerprint) == (other.reproducer.trial.seed, other.fingerprint)
+        return (self.reproducer.seed, self.fingerprint) == (other.reproducer.seed, other.fingerprint)
 
     def supersedes(self, earlier: Finding) -> bool:
         """Return whether it is at least as good as an earlier finding of the same failure.

@@ -7,7 +7,7 @@ from itertools import islice
 from capsize.finding.confirmation import Replay, weigh
 from capsize.finding.file import Finding
 from capsize.finding.fresh_seeds import run_fresh_seeds
-from capsize.finding.outcome import observe
+from capsize.finding.outcome import observe_trial
 from capsize.finding.reproducer import SimulatedReproducer
 from capsize.suite.testbeds.simulated import SimulatedCore
 from capsize.suite.trial import TrialResult
@@ -23,7 +23,7 @@ def check_fix(finding: Finding, testbed: SimulatedCore, spare_seeds: int, deadli
     replay = Replay(finding, has_changed=True)
     with closing(run_fresh_seeds(finding.reproducer, testbed, InProcess())) as results:
         for result in islice(results, spare_seeds + (replay.needed or 0)):
-            outcome = observe(finding.anomaly, result, finding.directory)
+            outcome = observe_trial(finding.anomaly, result)
             if outcome.came_back:
                 return result
             if not outcome.unrelated:

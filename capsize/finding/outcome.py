@@ -30,7 +30,9 @@ from capsize.history.health_figures import HealthFigures
 from capsize.history.json_object import JsonObject
 from capsize.history.records import Record
 from capsize.history.verdict import Anomaly, Axis, Verdict, facts_of
+from capsize.nemesis.schedule import Schedule
 from capsize.report.stored_run import StoredRun
+from capsize.suite.playing import Played
 from capsize.suite.trial import TrialResult
 from capsize.trace.clocks.origin import recorded_origin_ns
 
@@ -187,30 +189,38 @@ class Outcome(Record):
         return "clean" if self.doubt is None else f"does not count: {self.doubt}"
 
 
+def observe_trial(anomaly: str, result: TrialResult) -> Outcome:
+    """Return what a simulated trial shows about `anomaly`."""
+    related = tuple(name for name in result.names if are_related(anomaly, name))
+    steps = enumerate(result.trial.schedule.steps)
+    strikes = tuple(Strike(step.kind, index, step.at_s, step.at_s + step.duration_s) for index, step in steps)
+    outcome = _by_names(result, related, result.missing)
+    return replace(outcome, served=result.succeeded, is_suspect=result.is_undecided, strikes=strikes)
+
+
+def _by_names(result: Played | TrialResult, related: tuple[str, ...], reason: str | None) -> Outcome:
+    unrelated, doubt = tuple(name for name in result.names if name not in related), None
+    if not related and result.valid is not True:  # another failure may have ended the test before this one could show
+        doubt = f"it showed {unrelated[0]}" if unrelated else reason or "its verdict is unknown"
+    return Outcome(related, unrelated, doubt, result.seconds)
+
+
 def observe(
-    anomaly: str, result: TrialResult, runs: Path, *, symptoms: Collection[str] = (), guilty: Collection[str] = ()
+    anomaly: str, result: Played, schedule: Schedule, *, symptoms: Collection[str] = (), guilty: Collection[str] = ()
 ) -> Outcome:
-    """Return what a result shows about `anomaly`. The folder `runs` holds its run, if it left one.
+    """Return what the result of a test with this schedule shows about `anomaly`.
 
     `symptoms` are other names under which the bug has shown. Any failure of a `guilty` scenario counts as the bug.
     """
-    folder, steps = runs / result.evidence, result.trial.schedule.steps
-    has_history = (folder / store.HISTORY).is_file()
+    if result.finished is None:
+        return _by_names(result, (), result.reason)
+    folder, steps = result.finished.folder, schedule.steps
     related = tuple(name for name in result.names if are_related(anomaly, name))
-    if has_history and result.names and guilty and not related:
-        related = _failures_of(guilty, result, folder)
-    unrelated = tuple(name for name in result.names if name not in related)
-    outcome = Outcome(related, unrelated, seconds=result.seconds, run=result.evidence, served=result.succeeded)
-    if not related and result.valid is not True:  # another failure may have ended the run before this one could show
-        doubt = f"it showed {unrelated[0]}" if unrelated else result.missing or "its verdict is unknown"
-        outcome = replace(outcome, doubt=doubt)
-    if not has_history:
-        outcome = replace(outcome, is_suspect=result.is_undecided)
-        planned = (Strike(step.kind, index, step.at_s, step.at_s + step.duration_s) for index, step in enumerate(steps))
-        return replace(outcome, strikes=tuple(planned))
-
+    if result.names and guilty and not related:
+        related = _failures_of(guilty, result.names, folder)
+    outcome = replace(_by_names(result, related, result.reason), run=folder.name)
     run, timeline = StoredRun.read(folder), read_timeline(folder / store.HISTORY)
-    if unrelated and _went_its_whole_way(run.verdict):
+    if outcome.unrelated and _went_its_whole_way(run.verdict):
         outcome = replace(outcome, doubt=None)
     scheduled = {index: fault for index, fault in scheduled_faults(timeline).items() if index < len(steps)}
     unreached = unreached_plays(timeline, scheduled)
@@ -271,7 +281,7 @@ def observe(
     )
 
 
-def _failures_of(guilty: Collection[str], result: TrialResult, folder: Path) -> tuple[str, ...]:
+def _failures_of(guilty: Collection[str], names: Sequence[str], folder: Path) -> tuple[str, ...]:
     """Return the names of the run's anomalies whose likeliest cause is one of the `guilty` scenarios."""
     run, timeline = StoredRun.read(folder), read_timeline(folder / store.HISTORY)
     anomalies = [with_time(each, recorded_origin_ns(run.facts)) for each in run.verdict.anomalies]
@@ -281,7 +291,7 @@ def _failures_of(guilty: Collection[str], result: TrialResult, folder: Path) -> 
         shown = [each for each in anomalies if anomaly_name(finding_name(each)) == name]
         return any(scheduled[index].name in guilty for index in _suspect_steps(timeline, shown, scheduled)[:1])
 
-    return tuple(filter(is_guilty, result.names))
+    return tuple(filter(is_guilty, names))
 
 
 def _lacks_only(unreached: Sequence[UnreachedPlay], verdict: Verdict) -> bool:

@@ -237,7 +237,7 @@ class PointEvidence:
             # An odd number makes the step work through the points quickly.
             return replace(at_any_point(step), nth=step.nth | 1) if original in removed else step
 
-        schedule = own.trial.schedule
+        schedule = own.unrolled
         steps = tuple(map(adapt, schedule.steps))
         return replace(own, schedule=replace(schedule, steps=steps, crash_points=self.known), every_s=None)
 
@@ -260,7 +260,7 @@ class PointEvidence:
             tried = {*self.known.points} - {*self.known.untried}
             self._idle_runs = self._idle_runs + 1 if {*of_run.points} - {*of_run.untried} <= tried else 0
         self.known += of_run
-        own = self.finding.reproducer.trial.schedule
+        own = self.finding.reproducer.unrolled
         is_own = {*_point_triggers(schedule)} == {*_point_triggers(own)}
         kinds = {step.kind for step in self._originals.values()}
         for operation, polls in of_run.seen.items():

@@ -13,7 +13,7 @@ from capsize.finding.changed_scenarios import for_this_release
 from capsize.finding.confirmation import Replay, weigh
 from capsize.finding.file import Finding
 from capsize.finding.fresh_seeds import GROUP_SIZE, run_fresh_seeds
-from capsize.finding.outcome import Outcome, observe
+from capsize.finding.outcome import Outcome, observe, observe_trial
 from capsize.finding.replay_memory import ReplayMemory
 from capsize.finding.reproducer import RealReproducer, SimulatedReproducer
 from capsize.finding.sources import schedule_of
@@ -23,6 +23,7 @@ from capsize.history.cluster.crash_points import KnownPoints
 from capsize.history.cluster.stored_timeline import read_timeline
 from capsize.run.interrupts import EndedEarly, Interruption
 from capsize.suite.in_order import in_order
+from capsize.suite.playing import PlayTest
 from capsize.suite.testbeds.simulated import close_drivers
 from capsize.suite.trial import TrialResult
 from capsize.suite.workers import Workers
@@ -124,11 +125,11 @@ class _Session:
         return self.replay.is_settled
 
     def run_simulated(self, reproducer: SimulatedReproducer) -> None:
-        replay, finding, testbed = self.replay, self.replay.finding, reproducer.testbed(self.root, RUNS)
+        replay, finding, testbed = self.replay, self.replay.finding, reproducer.testbed()
         now = testbed.fingerprint()
 
         def outcome_of(result: TrialResult) -> Outcome:
-            outcome = observe(finding.anomaly, result, self.root / RUNS)
+            outcome = observe_trial(finding.anomaly, result)
             if result.alarms:
                 folder = store.new_folder(self.root, RUNS, result.trial.seed, datetime.now(UTC))
                 testbed.keep(result.trial, folder, testbed.command(result.trial, folder))
@@ -191,17 +192,15 @@ def repeat(
     *,
     guilty: Collection[str] = (),
 ) -> None:
-    """Hand the outcomes of runs on real nodes to `take`, by the rules of `in_order`, until it returns True.
+    """Hand the outcomes of tests on real nodes to `take`, by the rules of `in_order`, until it returns True.
 
     `reproducers` may differ from the finding's own in their faults and their length. Any failure of a
     `guilty` scenario counts as the finding's bug.
     """
-    reproducer = finding.reproducer
-    assert isinstance(reproducer, RealReproducer)
-    testbed = replace(reproducer.testbed(root, name), returns_cut_runs=True)
-    trials = (replace(each.trial, options={"time_limit_s": each.config.time_limit_s}) for each in reproducers)
-    with contextlib.closing(in_order(testbed, trials, workers, interruption)) as results:
-        for result in results:
-            outcome = observe(finding.anomaly, result, root / name, symptoms=finding.symptoms, guilty=guilty)
+    upcoming, begun = itertools.tee(reproducers)
+    tests = (reproducer.test(name) for reproducer in upcoming)
+    with contextlib.closing(in_order(PlayTest(root), tests, workers, interruption)) as results:
+        for result, reproducer in zip(results, begun, strict=False):
+            outcome = observe(finding.anomaly, result, reproducer.unrolled, symptoms=finding.symptoms, guilty=guilty)
             if take(weigh(outcome, finding)):
                 return

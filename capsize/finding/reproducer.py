@@ -1,9 +1,9 @@
-"""The way to cause a finding: a run on real nodes, or a simulated one."""
+"""The way to cause a finding: a test on real nodes, or a simulated trial."""
 
 import json
 import os
 import shlex
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -15,11 +15,12 @@ from capsize.config import GIVEN, MAELSTROM, RunConfig, check_between
 from capsize.credentials import THEN, is_stored_as
 from capsize.history.versions import check_version
 from capsize.nemesis.schedule import DAY_S, Schedule, parse
+from capsize.run.plan.setup import Setup
 from capsize.run.plan.upgrade import option_value
 from capsize.simulator.drivers.reference import WORD
 from capsize.suite.candidate import Candidate
+from capsize.suite.test import Test
 from capsize.suite.testbeds.library import simulated_library
-from capsize.suite.testbeds.real_nodes import RealNodes
 from capsize.suite.testbeds.simulated import SimulatedCore, simulated_testbed
 from capsize.suite.trial import TRIAL, Trial
 from capsize.suite.workers import Workers, open_workers
@@ -38,33 +39,41 @@ CORE = "core.command"
 
 @dataclass(frozen=True, slots=True)
 class RealReproducer:
-    """A run on real nodes. With `every_s`, its schedule begins again after that time."""
+    """A test on real nodes, as a finding stores it. With `every_s`, its schedule begins again after that time."""
 
     config: RunConfig
     schedule: Schedule
     every_s: float | None = None
 
     @property
-    def trial(self) -> Trial:
-        """The trial for `testbed`."""
-        looping = Candidate(self.schedule, self.config.time_limit_s, every_s=self.every_s)
-        return Trial(self.config.seed, {}, looping.unrolled)
+    def seed(self) -> int:
+        """The seed of its requests."""
+        return self.config.seed
 
-    def testbed(self, root: Path, name: str) -> RealNodes:
-        """Return the testbed that stores its runs under `name` in the store at `root`."""
-        return RealNodes(replace(self.config, name=name), {}, root)
+    @property
+    def unrolled(self) -> Schedule:
+        """The schedule with all its rounds."""
+        return Candidate(self.schedule, self.config.time_limit_s, every_s=self.every_s).unrolled
+
+    def test(self, name: str) -> Test:
+        """Return the test, which is stored in the folder `name` of the store."""
+        setup = Setup(campaign=name, reports_pass=False)
+        return Test(name, replace(self.config, name=name), setup, schedule=self.unrolled)
 
     def open_workers(self, spec: str, log: Callable[[str], object]) -> AbstractContextManager[Workers]:
         """Return the workers of --workers."""
         return open_workers(spec, log, clusters=[self.config])
 
-    def split(self) -> tuple[RealReproducer, Candidate]:
-        """Return what shrinking must keep, and what it may change. Other settings may select the program itself."""
+    def split(self, keeps: Collection[str] = ()) -> tuple[RealReproducer, Candidate]:
+        """Return what shrinking must keep, and what it may change. `keeps` names further fields and settings.
+
+        Settings that the adapter does not vary may select the program itself.
+        """
         config, system = self.config, load(self.config.system)
-        varied = {name for name, values in system.drawn.items() if len(values) > 1 and name not in config.then}
+        varied = {name for name, values in system.drawn.items() if len(values) > 1} - {*config.then, *keeps}
         settings = {name: value for name, value in config.options.items() if name in varied}
-        others = {name: getattr(config, name) for name in LOAD_FIELDS}
-        if not system.node_count:
+        others = {name: getattr(config, name) for name in LOAD_FIELDS if name not in keeps}
+        if not system.node_count and "nodes" not in keeps:
             others["nodes"] = config.nodes
         fixed = replace(config, options={name: value for name, value in config.options.items() if name not in varied})
         candidate = Candidate(self.schedule, config.time_limit_s, settings, others, self.every_s)
@@ -162,6 +171,18 @@ class SimulatedReproducer:
     """The trial that first showed the anomaly."""
 
     @property
+    def seed(self) -> int:
+        """The seed of its trial."""
+        return self.trial.seed
+
+    @property
+    def schedule(self) -> Schedule:
+        """The faults of its trial."""
+        return self.trial.schedule
+
+    unrolled = schedule
+
+    @property
     def exact_trials(self) -> list[Trial]:
         """The trials that showed the anomaly, the smallest first."""
         return [self.trial] if self.unshrunk is None or self.unshrunk == self.trial else [self.trial, self.unshrunk]
@@ -174,8 +195,8 @@ class SimulatedReproducer:
         """Return the reproducer itself: it has no workload."""
         return self
 
-    def testbed(self, root: Path, name: str) -> SimulatedCore:
-        """Return the testbed, with its driver started. It stores no runs."""
+    def testbed(self) -> SimulatedCore:
+        """Return the testbed, with its driver started."""
         if self.system is None:
             return simulated_testbed(self.core)
         own = {option: value for option, value in (self.options or {}).items() if option in load(self.system).options}
@@ -192,7 +213,7 @@ class SimulatedReproducer:
         fixed = {name: value for name, value in options.items() if name not in own}
         if not fixed:
             return other
-        testbed = simulated_testbed(other.testbed(Path(), "").core, fixed=fixed)
+        testbed = simulated_testbed(other.testbed().core, fixed=fixed)
         return replace(
             other, trial=testbed.fixing(self.trial), unshrunk=self.unshrunk and testbed.fixing(self.unshrunk)
         )

@@ -32,7 +32,7 @@ from capsize.history.migrations.scenario_names import migrate_config
 from capsize.nemesis.schedule import Schedule, parse
 from capsize.report.stored_run import FINDING, StoredRun
 from capsize.run.origin.program_files import is_finding
-from capsize.suite.testbeds.alarms import anomaly_names
+from capsize.suite.alarms import anomaly_names
 from capsize.suite.trial import TRIAL, Trial, read_trial
 
 LIBRARY_PREFIX = f"{LIBRARY}-"

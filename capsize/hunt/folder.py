@@ -1,7 +1,7 @@
 """The files of a hunt, and how a hunt gets its folder.
 
 store/<name>/hunt.json           options and progress (state.py)
-             generation.jsonl    results of the unfinished generations
+             generation.jsonl    situations that each test of the unfinished generations reached
              learned.jsonl       situations seen in finished generations (search.py)
              findings/<name>/    one folder for each finding (finding.py)
              <time>-s<seed>/     its runs, like all others of the store
@@ -18,6 +18,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from capsize.analysis.coverage_point import CoveragePoint, points_of_result
 from capsize.cluster.backends.run_manifest import ProcessIdentity
 from capsize.credentials import with_secrets
 from capsize.errors import StoreError
@@ -26,8 +27,7 @@ from capsize.history import store
 from capsize.hunt.finding import HuntFinding
 from capsize.hunt.state import VERSION, HuntState
 from capsize.masking import masked
-from capsize.suite.testbeds.testbed import SCHEDULES
-from capsize.suite.trial import TrialResult
+from capsize.suite.playing import SCHEDULES
 
 HUNT = "hunt.json"
 GENERATION = "generation.jsonl"
@@ -35,6 +35,8 @@ LEARNED = "learned.jsonl"
 FINDINGS = "findings"
 FREE_BYTES = 1 << 30
 """Disk space that a hunt leaves free."""
+
+type Situations = tuple[CoveragePoint, ...]
 
 
 class HuntFolder:
@@ -65,16 +67,16 @@ class HuntFolder:
         """Write learned.jsonl."""
         store.write_text(self.path / LEARNED, "\n".join(lines) + "\n")
 
-    def read_results(self, start: int) -> dict[int, TrialResult]:
-        """Return the stored results by their position in the hunt, from this one on."""
-        results: dict[int, TrialResult] = {}
+    def read_results(self, start: int) -> dict[int, Situations]:
+        """Return the situations of the finished tests by their position in the hunt, from this one on."""
+        results: dict[int, Situations] = {}
         for line in self._read_lines(GENERATION):
             with contextlib.suppress(ValueError, KeyError):  # the last line may be incomplete
                 if (data := json.loads(line))["position"] >= start:
-                    results[data["position"]] = TrialResult.from_json(data)
+                    results[data["position"]] = points_of_result(data)
         return results
 
-    def append_results(self, results: Mapping[int, TrialResult]) -> None:
+    def append_results(self, results: Mapping[int, Situations]) -> None:
         """Add results, and sync them."""
         path = self.path / GENERATION
         with store.store_errors(path, "write a result"), path.open("a", encoding="utf-8") as file:
@@ -82,7 +84,7 @@ class HuntFolder:
             file.flush()
             os.fsync(file.fileno())
 
-    def replace_results(self, results: Mapping[int, TrialResult]) -> None:
+    def replace_results(self, results: Mapping[int, Situations]) -> None:
         """Keep only these results: a generation has finished, or the last line may be incomplete."""
         if results:
             store.write_text(self.path / GENERATION, _as_lines(results))
@@ -185,8 +187,9 @@ def choose_folder(root: Path, name: str, asked: Mapping[str, Any], seconds: floa
     raise StoreError(f"{root}: there are already a thousand hunts named {name}; choose another --name")
 
 
-def _as_lines(results: Mapping[int, TrialResult]) -> str:
-    return "".join(json.dumps({"position": at, **result.to_json()}) + "\n" for at, result in results.items())
+def _as_lines(results: Mapping[int, Situations]) -> str:
+    lines = ({"position": at, "points": [each.to_json() for each in points]} for at, points in results.items())
+    return "".join(json.dumps(line) + "\n" for line in lines)
 
 
 def _written_s(run: Path) -> float:

@@ -1,23 +1,29 @@
-"""A hunt and what it has learned. `Search` generates its trials, `Triage` has its findings, `HuntFolder` stores all."""
+"""A hunt and what it has learned. `Search` has its positions, `Triage` its findings, and `HuntFolder` stores all."""
 
 import contextlib
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
+from capsize.checker.liveness.progress import NAME as PROGRESS
+from capsize.checker.liveness.progress import OPEN_STALL
 from capsize.cluster.backends.run_manifest import ProcessIdentity
 from capsize.errors import StoreError
+from capsize.history import store
 from capsize.hunt.finding import UNCONFIRMED_FIX, HuntFinding
-from capsize.hunt.focus import Focus
-from capsize.hunt.folder import HuntFolder
+from capsize.hunt.folder import HuntFolder, Situations
 from capsize.hunt.search import GENERATION_SIZE, Search
+from capsize.hunt.situations import situations
 from capsize.hunt.state import HuntState
 from capsize.hunt.status import status_line
 from capsize.hunt.triage import Triage
+from capsize.suite.generator.turns import TestGenerator
+from capsize.suite.playing import Played, PlayTest
+from capsize.suite.test import Test
 from capsize.suite.testbeds.simulated import SimulatedCore
-from capsize.suite.testbeds.testbed import Testbed
 from capsize.suite.trial import TrialResult
 from capsize.text.progress_lines import left_out_line
 
@@ -25,48 +31,54 @@ from capsize.text.progress_lines import left_out_line
 class Hunt:
     """One hunt in its folder of the store. `run_hunt` starts or continues it.
 
-    `log` gets lines of progress, `show` the status line. `focus` chooses the trials on real nodes, and their
-    `library` is simulated in between.
+    The `generator` makes its tests on real nodes, and the `simulator` then has their library. Without a generator, all
+    tests are simulated. `task` has the names of --ignore. `log` gets lines of progress, `show` the status line.
     """
 
     def __init__(
         self,
         folder: Path,
-        testbed: Testbed,
+        simulator: SimulatedCore | None,
         *,
         seed: int,
         asked: Mapping[str, Any],
-        focus: Focus | None = None,
-        library: SimulatedCore | None = None,
-        ignore: Iterable[str] = (),
+        generator: TestGenerator | None = None,
+        task: PlayTest | None = None,
         argv: Sequence[str] = (),
         log: Callable[[str], object] = lambda line: None,
         show: Callable[[str], object] = lambda line: None,
     ) -> None:
-        self.folder = HuntFolder(folder)
-        started_at = datetime.now(UTC).isoformat(timespec="seconds")
-        about = testbed.about if library is None else f"{testbed.about} with {library.about}"
-        new = HuntState(seed, asked, about, testbed.faults, started_at, tuple(argv), str(ProcessIdentity.this()))
+        self.folder, self.generator, self.log, self.show = HuntFolder(folder), generator, log, show
+        self.task = task or PlayTest(folder.parent)
+        tested = [each for each in (None if generator is None else generator.space, simulator) if each is not None]
+        about, started_at = (
+            " with ".join(each.about for each in tested),
+            datetime.now(UTC).isoformat(timespec="seconds"),
+        )
+        new = HuntState(seed, asked, about, tested[0].faults, started_at, tuple(argv), str(ProcessIdentity.this()))
         stored = self.folder.read_state(new)
         self.resumed = stored is not None
         self.state = stored or new
-        self.search = Search(self.state.seed, testbed, library)
+        self.search = Search(self.state.seed, simulator)
         self.search.restore(self.folder.read_learned())
-        self.triage = Triage(self.folder, self.search.testbed_for, self.state, ignore, log)
-        self.focus, self.log, self.show = focus, log, show
-        if focus is not None:
-            self.state.tried.generated.limit_to(focus.scenarios.possible(self.state.tried))
+        keeps: set[str] = set()
+        if generator is not None:
+            self.state.tried.generated.limit_to(generator.scenarios.possible(self.state.tried))
+            keeps = {"workload", *generator.space.base.given, *generator.space.base.options}
+        self.triage = Triage(self.folder, self.task, simulator, self.state, keeps, log)
         self.finished = self.folder.read_results(self.search.learned * GENERATION_SIZE)
-        """The processed results of unfinished generations, by their position."""
+        """The situations of the processed tests of unfinished generations, by their position."""
         self.folder.replace_results(self.finished)
-        for result in self.finished.values():
-            if result.alarms and self.triage.finding_of(result.names, exact=result.exact) is None:
-                with contextlib.suppress(StoreError):  # the user may have removed the run
-                    self.triage.add(result, self.runs)  # interrupted before the finding was written
+
+    def test(self, number: int, running: Collection[Test]) -> Test:
+        """Return the test on real nodes with this number."""
+        assert self.generator is not None
+        test, name = self.generator.test(self.state.seed, number, self.state.tried, running), self.folder.path.name
+        return replace(test, config=replace(test.config, name=name), setup=replace(test.setup, campaign=name))
 
     @property
     def runs(self) -> int:
-        """Finished trials, without repetitions of findings."""
+        """Finished tests, without repetitions of findings."""
         return self.state.learned_runs + len(self.finished)
 
     @property
@@ -81,7 +93,7 @@ class Hunt:
 
     @property
     def exit_code(self) -> int:
-        """1 for confirmed findings; 2 for an unconfirmed stall or fix, or if most trials proved nothing; else 0."""
+        """1 for confirmed findings; 2 for an unconfirmed stall or fix, or if most tests proved nothing; else 0."""
         if self.confirmed:
             return 1
         if self.state.open_stall or any(finding.gone in (None, UNCONFIRMED_FIX) for finding in self.findings):
@@ -90,27 +102,44 @@ class Hunt:
 
     def status(self) -> str:
         """Return the progress in one line."""
-        situations = Counter(self.search.situations)
-        for result in self.finished.values():
-            situations.update(result.situations)
+        seen = Counter(self.search.situations)
+        for reached in self.finished.values():
+            seen.update(reached)
         covered = self.state.tried.generated.progress()
-        return status_line(self.runs, len(self.confirmed), situations, self.state.curve, covered)
+        return status_line(self.runs, len(self.confirmed), seen, self.state.curve, covered)
 
-    def record(self, results: Mapping[int, TrialResult]) -> None:
-        """Store and count the results of new trials."""
-        if results:
-            self.folder.append_results(results)
-        for position, result in results.items():
-            self.finished[position] = result
-            self.state.count(result)
+    def record_test(self, position: int, test: Test, result: Played) -> None:
+        """Count and store the result of a new test on real nodes."""
+        assert result.finished is not None
+        folder = self.folder.path / result.finished.folder.name
+        reached: Situations = ()
+        self.state.count(result.valid, result.reason)
+        self.state.tried.unknown_runs += result.valid == "unknown"
+        if result.valid == "unknown" and OPEN_STALL in result.finished.verdict.figures.get(PROGRESS, ()):
+            self.state.open_stall = f"{folder.name}: {result.reason}"
+        with contextlib.suppress(StoreError):  # the user may have removed the test
+            reached = situations(folder / store.HISTORY)
+            for sentence in self.state.tried.add(folder, test.config.workload):
+                self.log(left_out_line(sentence))
+        if result.alarms:
+            self.triage.add(result, self.runs + 1)
+        self._store({position: reached})
+
+    def record_trials(self, results: Mapping[int, TrialResult]) -> None:
+        """Count and store the results of new simulated trials, by their position."""
+        for number, result in enumerate(results.values(), start=self.runs + 1):
+            self.state.count(result.valid, result.missing)
+            self.state.never_succeeded.add(result)
             invalid = result if result.alarms else self.state.never_succeeded.as_invalid(result)
             if invalid is not None:
-                self.triage.add(invalid, self.runs)
-            if self.focus is not None and not result.exact:
-                with contextlib.suppress(StoreError):  # the user may have removed the run
-                    run, workload = self.folder.path / result.evidence, result.trial.options["workload"]
-                    for sentence in self.state.tried.add(run, workload):
-                        self.log(left_out_line(sentence))
+                self.triage.add(invalid, number)
+        self._store({position: result.situations for position, result in results.items()})
+
+    def _store(self, reached: Mapping[int, Situations]) -> None:
+        """The findings are written first: if that is interrupted, the next session plays their test again."""
+        if reached:
+            self.folder.append_results(reached)
+            self.finished |= reached
 
     def end_generation(self) -> None:
         """Replace the results of the oldest generation by their counts."""

@@ -6,10 +6,10 @@ from dataclasses import dataclass, field
 from typing import Annotated, Any, NamedTuple
 
 from capsize.history.records import Record
+from capsize.history.verdict import Validity
 from capsize.history.versions import VERSIONS
 from capsize.hunt.never_succeeded import NeverSucceeded
-from capsize.hunt.tried import Tried
-from capsize.suite.trial import TrialResult
+from capsize.suite.generator.tried import Tried
 
 VERSION = VERSIONS["hunt.json"]
 MAX_CURVE_POINTS = 400
@@ -37,24 +37,24 @@ class HuntState(Record):
     owner: str = ""
     """The process that runs the hunt, or ran it last."""
     runs: int = 0
-    """Finished trials, without repetitions of findings."""
+    """Finished tests, without repetitions of findings."""
     learned_runs: int = 0
     """Those of finished generations."""
     tries: int = 0
     """Repetitions of findings."""
     failed: int = 0
-    """Trials that could not run."""
+    """Tests that could not run."""
     seconds: float = 0.0
     verdicts: Counter[str] = field(default_factory=Counter[str])
-    """Runs by validity: "true", "false" or "unknown"."""
+    """Tests by validity: "true", "false" or "unknown"."""
     ignored: Counter[str] = field(default_factory=Counter[str])
-    """Runs by the name in `--ignore` that they matched."""
+    """Tests by the name in `--ignore` that they matched."""
     curve: list[CurvePoint] = field(default_factory=list[CurvePoint])
     never_succeeded: Annotated[NeverSucceeded, "fruitless"] = field(default_factory=NeverSucceeded)
     why_unknown: Annotated[str, "missing"] = ""
-    """Why the latest run with an unknown verdict proved nothing."""
+    """Why the latest test with an unknown verdict proved nothing."""
     open_stall: str | None = None
-    """The latest stall that a run met, but could not prove."""
+    """The latest stall that a test met, but could not prove."""
     status: str = ""
     """The status line, for `capsize serve`."""
     tried: Tried = field(default_factory=Tried)
@@ -62,18 +62,16 @@ class HuntState(Record):
 
     @property
     def proved_little(self) -> bool:
-        """Whether most runs proved nothing. Simulated runs of a library do not make up for real ones."""
+        """Whether most tests proved nothing. Simulated trials of a library do not make up for real ones."""
         if self.tried.runs:
             return 2 * self.tried.unknown_runs > self.tried.runs.total()
         return 2 * self.verdicts["unknown"] > self.verdicts.total()
 
-    def count(self, result: TrialResult) -> None:
-        """Count the result of a new trial."""
-        self.verdicts[str(result.valid).lower()] += 1
-        self.why_unknown = result.missing or self.why_unknown
-        if result.has_open_stall:
-            self.open_stall = f"{result.evidence}: {result.missing}"
-        self.never_succeeded.add(result)
+    def count(self, valid: Validity, reason: str | None) -> None:
+        """Count the verdict of a new test. `reason` says why it is unknown."""
+        self.verdicts[str(valid).lower()] += 1
+        if valid == "unknown" and reason:
+            self.why_unknown = reason
 
     def end_generation(self, runs: int, situations: int) -> None:
         """Record the totals at the end of a generation. A curve that gets too long loses every second point."""

@@ -1,7 +1,7 @@
-"""A hunt as a supply of the one loop: in turn a new trial and a repetition of a finding, until a limit is reached.
+"""A hunt as a supply of the one loop: in turn a new test and a repetition of a finding, until a limit is reached.
 
 Simulated results are processed in the order of their trials, so the findings depend on the seed alone. Those of real
-runs are processed at once. An interrupted hunt runs only the trials that have no result yet.
+tests are processed at once. An interrupted hunt plays only the tests that have no result yet.
 """
 
 import contextlib
@@ -9,23 +9,26 @@ import itertools
 import logging
 import math
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from concurrent.futures import Future
 from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
-from capsize.errors import CapsizeError, StoreError, in_words
+from capsize.errors import CapsizeError, Refused, StoreError, in_words
 from capsize.finding.time_limit import TIME_LIMIT, time_limit
+from capsize.history.suite_record import Result
 from capsize.hunt.failures import Failures
-from capsize.hunt.search import GENERATION_SIZE, NewTrials
+from capsize.hunt.search import GENERATION_SIZE, simulate_as_stored
 from capsize.hunt.session import Hunt
 from capsize.hunt.triage import Repetition
 from capsize.run.interrupts import EndedEarly, Interruption
 from capsize.suite.loop import play
 from capsize.suite.parallel_note import PARALLEL_NOTE, may_have_shared
+from capsize.suite.playing import Played, PlayTest
+from capsize.suite.test import Test
 from capsize.suite.trial import Trial, TrialResult
-from capsize.suite.workers import InProcess, Workers
+from capsize.suite.workers import Call, InProcess, Task, Workers
 from capsize.text.formatting import count
 
 logger = logging.getLogger(__name__)
@@ -34,17 +37,36 @@ SHOW_EVERY_S = 0.5
 FILE_TIME_STEP_S = 2.0
 """Some file systems round the times of files by this much."""
 OVERTIME_S = 40.0
-"""Runs may go on for about this long after the time limit. The rest of a minute is for healing and checking them."""
+"""Tests may go on for about this long after the time limit. The rest of a minute is for healing and checking them."""
 SAVE_EVERY_S = 1.0
 """Minimum time between two writes of hunt.json, except at the end of a generation."""
 TIME_IS_OVER = "time limit reached"
 
-Job = NewTrials | Repetition
+
+@dataclass(frozen=True, slots=True, eq=False)
+class NewTest:
+    """A job that plays the test at one position of the hunt."""
+
+    task: PlayTest
+    given: Test
+    positions: Sequence[int]
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class NewTrials:
+    """A job that simulates the trials at these positions."""
+
+    task: Task[list[Trial], list[TrialResult]]
+    given: list[Trial]
+    positions: Sequence[int]
+
+
+Job = NewTest | NewTrials | Repetition
 
 
 @dataclass(frozen=True, slots=True)
 class Limits:
-    """When a hunt ends, counted over all its sessions, and how much disk its runs may use."""
+    """When a hunt ends, counted over all its sessions, and how much disk its tests may use."""
 
     seconds: float
     runs: int | None = None
@@ -54,9 +76,9 @@ class Limits:
 def run_hunt(hunt: Hunt, limits: Limits, workers: Workers | None = None) -> str:
     """Hunt until a limit is reached or a signal comes; return why it ended.
 
-    Raises CapsizeError if several trials in a row cannot run.
+    Raises CapsizeError if several tests in a row cannot run.
     """
-    hunt.save()  # so that the same command continues it if it is killed during its first run
+    hunt.save()  # so that the same command continues it if it is killed during its first test
     workers, left_s = workers or InProcess(), limits.seconds - hunt.state.seconds
     with time_limit(max(0.0, left_s) + OVERTIME_S, workers) as interruption:
         supply = _Supply(hunt, limits, workers, interruption)
@@ -82,7 +104,7 @@ class _Supply:
         """The results that wait for earlier ones; None where there is nothing left to process."""
         self._positions = itertools.filterfalse(set(hunt.finished).__contains__, itertools.count(self._processed))
         self._started = hunt.runs
-        """The trials that count against the limit: all that have begun, except those that could not run."""
+        """The tests that count against the limit: all that have begun, except those that could not run."""
         self._started_s: dict[Job, float] = {}
         """The wall time at which each running job began."""
         self._failures = Failures(hunt.log)
@@ -100,7 +122,7 @@ class _Supply:
             return self._interruption.by
         if state.seconds >= limits.seconds:
             return TIME_IS_OVER
-        return "all runs done" if limits.runs is not None and self._started >= limits.runs else None
+        return "all tests done" if limits.runs is not None and self._started >= limits.runs else None
 
     def next_job(self, running: Sequence[Job]) -> Job | None:
         if self._failures.pause_s and not self.end_reason():
@@ -123,20 +145,33 @@ class _Supply:
             busy = {job.hunted for job in running if isinstance(job, Repetition)}
             if (repetition := hunt.triage.next_job(busy, ending=ending)) is not None or ending:
                 return repetition
-        choose = None
-        if hunt.focus is not None:
-            trials = [job.given for job in running if isinstance(job, NewTrials) and isinstance(job.given, Trial)]
-            choose = partial(hunt.focus.choose, hunt_seed=hunt.state.seed, tried=hunt.state.tried, running=trials)
         left = None if self._limits.runs is None else self._limits.runs - self._started
-        job = hunt.search.job(itertools.islice(self._positions, left), choose)
+        job = self._new_job(itertools.islice(self._positions, left), running)
         self._started += len(job.positions)
         return job
+
+    def _new_job(self, positions: Iterator[int], running: Sequence[Job]) -> NewTest | NewTrials:
+        hunt, simulator = self._hunt, self._hunt.search.simulator
+        trials: list[Trial]
+        if hunt.generator is None:
+            assert simulator is not None
+            group = list(itertools.islice(positions, simulator.group_size))
+            trials = list(map(hunt.search.trial, group))
+        else:
+            group = [next(positions)]
+            chosen = hunt.search.batch_or_number(group[0])
+            if isinstance(chosen, int):
+                tests = [job.given for job in running if isinstance(job, NewTest)]
+                return NewTest(hunt.task, hunt.test(chosen, tests), group)
+            trials = [chosen]
+        assert simulator is not None
+        return NewTrials(Call(partial(simulate_as_stored, simulator)), trials, group)
 
     def finish(self, job: Job, future: Future[Any]) -> None:
         del self._started_s[job]
         hunt, result = self._hunt, self._result_of(job, future)
         known = len(hunt.findings)
-        self._has_new_run |= result is None or (isinstance(result, TrialResult) and not result.exact)
+        self._has_new_run |= result is None or isinstance(result, Played)
         if isinstance(job, Repetition):
             if result is not None or not self._interruption.by:
                 job.record(result)
@@ -144,11 +179,11 @@ class _Supply:
             self._started -= len(job.positions)
             if not self._interruption.by:
                 self._waiting |= dict.fromkeys(job.positions)
+        elif isinstance(job, NewTest):
+            hunt.record_test(job.positions[0], job.given, result)
+            self._waiting |= dict.fromkeys(job.positions)
         else:
-            group: list[TrialResult] = [result] if isinstance(result, TrialResult) else result
-            results = dict(zip(job.positions, group, strict=True))
-            hunt.record({position: each for position, each in results.items() if not each.exact})
-            self._waiting |= {position: each if each.exact else None for position, each in results.items()}
+            self._waiting |= zip(job.positions, result, strict=True)
         if any(may_have_shared(new.run(new.first), len(self._started_s) + 1) for new in hunt.findings[known:]):
             hunt.log(PARALLEL_NOTE)
 
@@ -156,21 +191,23 @@ class _Supply:
         """Return the result of a job; None if it could not run."""
         try:
             result = future.result()
+            if isinstance(job, NewTest) and result.finished is None:
+                raise Refused(result.reason)
         except EndedEarly:
             return None
-        except Exception as error:  # a bug of capsize or of an adapter ends this trial, not the hunt
+        except Exception as error:  # a bug of capsize or of an adapter ends this test, not the hunt
             if not isinstance(error, CapsizeError):
-                logger.exception("a trial ended with an unexpected error")
+                logger.exception("a test ended with an unexpected error")
             self._hunt.state.failed += 1
             if job not in self._beside_failure:
                 self._beside_failure = set(self._started_s)
                 known = (
                     error if isinstance(error, CapsizeError) else CapsizeError(f"unexpected error: {in_words(error)}")
                 )
-                self._failures.add("a trial could not run", known, has_runs=self._hunt.runs > 0)
+                self._failures.add("a test could not run", known, has_runs=self._hunt.runs > 0)
             return None
         self._failures.in_a_row = 0
-        return result
+        return None if isinstance(result, Played) and result.result == Result.LEFT else result
 
     def tick(self, running: Sequence[Job]) -> None:
         hunt, now_s = self._hunt, time.monotonic()
@@ -178,7 +215,7 @@ class _Supply:
             self._has_ended_workers = True
             self._workers.end(self._interruption.by)
             if self._interruption.by == TIME_LIMIT:
-                hunt.log("ending    the last runs were cut short; they count only if they had shown a bug")
+                hunt.log("ending    the last tests were cut short; they count only if they had shown a bug")
         self._announce_end(running)
         self._process_in_order()
         if self._has_new_run:
@@ -211,10 +248,10 @@ class _Supply:
             del self._waiting[self._processed]
             self._processed += 1
             if self._processed % GENERATION_SIZE == 0:
-                self._hunt.record(ready)
+                self._hunt.record_trials(ready)
                 self._hunt.end_generation()
                 ready = {}
-        self._hunt.record(ready)
+        self._hunt.record_trials(ready)
 
     def _announce_end(self, running: Sequence[Job]) -> None:
         """Say once what the hunt still has to finish when it is ending, or is about to."""
@@ -223,13 +260,13 @@ class _Supply:
             return
         if reason is not None:
             new = sum(each.open and not each.confirmed.tries and not each.gone for each in hunt.findings)
-            runs = sum(len(job.positions) if isinstance(job, NewTrials) else 1 for job in running)
-            parts = [count(runs, "run")] if runs else []
+            runs = sum(1 if isinstance(job, Repetition) else len(job.positions) for job in running)
+            parts = [count(runs, "test")] if runs else []
             if new and not self._interruption.by:
                 parts.append(f"one repetition of {count(new, 'new finding')}")
             notice = f"{reason}; finishing {' and '.join(parts)}" if parts else None
         elif hunt.runs and hunt.state.seconds + (mean_s := hunt.state.seconds / hunt.runs) > self._limits.seconds:
-            notice = f"the time limit will be reached during the next run, which takes about {mean_s:.0f} s"
+            notice = f"the time limit will be reached during the next test, which takes about {mean_s:.0f} s"
         if notice is not None:
             self._has_announced_end = True
             hunt.log(f"ending    {notice}")

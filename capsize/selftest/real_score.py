@@ -24,8 +24,8 @@ from capsize.hunt.finding import TIMING_ANOMALIES
 from capsize.run.interrupts import EndedEarly, interruptible
 from capsize.run.runner import run
 from capsize.selftest.simulated_score import CLEAN
+from capsize.suite.alarms import anomaly_names
 from capsize.suite.in_order import in_order
-from capsize.suite.testbeds.alarms import anomaly_names
 from capsize.suite.workers import InProcess, Workers
 
 SLOW_TIMERS = {"election_timeout_ms": "300-600", "heartbeat_ms": "50"}

@@ -19,20 +19,20 @@ from capsize.text.formatting import count
 
 LOAD = "time_limit_s"
 SETTINGS = "options"
-"""The options of a trial for the length of the load and for the system's settings, if its testbed has them."""
+"""The options of a trial for the length of the load and for the system's settings."""
 NAMED_KINDS = 3
 
 
 @dataclass(frozen=True)
 class Candidate:
-    """The parts of a trial that shrinking may change."""
+    """The parts of a test, or of a simulated trial, that shrinking may change."""
 
     schedule: Schedule
     time_limit_s: float
     settings: Mapping[str, str] = field(default_factory=dict[str, str])
     """The settings of the system that may go back to their defaults."""
     others: Mapping[str, Any] = field(default_factory=dict[str, Any])
-    """Further options of the trial, such as the number of nodes or the requests to send."""
+    """Further options, such as the number of nodes or the requests to send."""
     every_s: float | None = None
     """The schedule begins again after this time, until the load ends; None if it runs once."""
 

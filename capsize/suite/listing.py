@@ -4,12 +4,12 @@ import itertools
 import re
 from collections.abc import Iterator
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import cached_property
 
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.loading.find import load
-from capsize.config import DEFAULT, DEFAULT_RUNS, RunConfig, SchedulePattern, is_given
+from capsize.config import DEFAULT, DEFAULT_RUNS, RunConfig, is_given
 from capsize.errors import UsageError
 from capsize.nemesis.faults import choose
 from capsize.nemesis.faults.skip_time import SkipTime
@@ -21,10 +21,14 @@ from capsize.run.plan.scenarios import split_kinds
 from capsize.run.plan.settings import generate_default_settings, vary_snapshots
 from capsize.run.plan.setup import LastCheck, Setup
 from capsize.seed import stream
+from capsize.suite.generator.space import Space, only_quorum
+from capsize.suite.generator.turns import GENERATED, WITH_GENERATED, TestGenerator
+from capsize.suite.test import AGED, DEADLINES, LONG_S, STATE, Test
+from capsize.suite.test import LIBRARY as LIBRARY
+from capsize.suite.test import RANDOM as RANDOM
+from capsize.suite.test import seed_for as seed_for
 from capsize.workloads.framework.spec_workload import SpecWorkload
 
-RANDOM, AGED, STATE, DEADLINES, LIBRARY = "random", "aged", "state", "deadlines", "library"
-"""The tests that are not one scenario."""
 PLAIN = "no-fault"
 """Like `AGED`, this scenario keeps the adapter's default settings."""
 USUAL_NODES = 3
@@ -33,27 +37,11 @@ SHORT_LOAD_S = 3.0
 """The load before the experiments of `STATE` and `DEADLINES`."""
 GENERATED_PER_RUN = 8
 """How many generated scenarios each later run of a campaign adds."""
-AGED_EVERY = 8
-"""With --for, every n-th further test has an aged cluster."""
-ROUND_S, LONG_S = 3.0, 20.0
-"""About how long a round of a scenario takes, and the other tests. Only the order of the tests depends on that."""
+ROUND_S = 3.0
+"""About how long a round of a scenario takes."""
 
 
-@dataclass(frozen=True, slots=True)
-class PlannedTest:
-    """One test. With `obstacle`, it does not apply."""
-
-    name: str
-    config: RunConfig
-    setup: Setup
-    scenario: str | None = None
-    """The scenario that it plays, if it is that and no more."""
-    estimate_s: float = LONG_S
-    obstacle: str | None = None
-    is_extra: bool = False
-    """Whether it was generated for the time of --for. It may then be missed without a further try."""
-    usual_workload: str | None = None
-    """That of its run, if it has another one that no test has tried yet. Adapters need not say which ones work."""
+PlannedTest = Test
 
 
 class Listing:
@@ -98,24 +86,23 @@ class Listing:
         makes_all = self.config.then or is_given(self.config, "time_limit_s")  # a limit may cut all other tests off
         checks = LastCheck if makes_all else (LastCheck.EVERY_NODE, LastCheck.HIDDEN_RETRIES)
         tests.append(PlannedTest(RANDOM, self.config, _chosen(*checks), estimate_s=2 * LONG_S))
-        tests += [self._aged(AGED), *self._tests_of_class()]
+        tests += [self._aged(), *self._tests_of_class()]
         if "library" in self._plan(self.config).system.capabilities():
             tests.append(PlannedTest(LIBRARY, self._seeded(self.config, LIBRARY), _chosen()))
         return tests
 
-    def extra_tests(self) -> Iterator[PlannedTest]:
-        """Yield generated scenarios, first those with the most pairs of values that are new, and aged clusters."""
-        for number, kind in enumerate(self._generated(self.config.seed), start=1):
-            if number % AGED_EVERY == 0:
-                yield replace(self._aged(f"{AGED}#{number // AGED_EVERY + 1}"), is_extra=True)
-            yield replace(self._chosen_scenario(kind)[0], is_extra=True)
+    def extra_tests(self) -> Iterator[Test]:
+        """Yield the tests of --for: those of a hunt, with the run's workload."""
+        assert self._backend is not None
+        yield from TestGenerator(Space.of_run(self.config, self._backend), self._backend).tests(self.config.seed)
 
-    def extra_test(self, name: str) -> PlannedTest | None:
-        """Return the test of this name, if `extra_tests` could yield one."""
+    def extra_test(self, name: str) -> Test | None:
+        """Return the test of --for that has this name, or else the test of a generated scenario."""
         if not self.config.has_default_faults:
             return None
-        if re.fullmatch(rf"{AGED}#\d+", name):
-            return self._aged(name)
+        if match := re.fullmatch(rf"(?:{GENERATED}|{AGED}|{RANDOM})#(\d{{1,5}})", name):
+            early = itertools.islice(self.extra_tests(), int(match[1]) * len(WITH_GENERATED))
+            return next((test for test in early if test.name == name), None)
         word = name.partition("#")[0]
         with suppress(UsageError):  # the name may be a pattern
             if word not in SCENARIOS and (kind := built_in_scenario(word)) is not None:
@@ -141,18 +128,18 @@ class Listing:
             tests.append(PlannedTest(name, self._seeded(config, name), setup, kind.word, _estimate_s(kind)))
         return tests
 
-    def _aged(self, name: str) -> PlannedTest:
+    def _aged(self) -> PlannedTest:
         """Return a test that plays several scenarios on one cluster, so that each meets what the others have left."""
-        config = self._seeded(self._base(), name)
+        config = self._seeded(self._base(), AGED)
         plan, needs_no_snapshot = self._plan(config), (kind for kind in SCENARIOS.values() if not kind.snapshots)
         names = [kind.word for kind in needs_no_snapshot if kind.faults and not self._explain(kind.word, plan)]
         chosen = stream(config.seed, AGED).sample(names, min(AGED_SCENARIOS, len(names)))
         obstacle = None if chosen else "no scenario with faults is possible"
-        return PlannedTest(name, replace(config, faults=(*chosen,)), _chosen(LastCheck.EVERY_NODE), obstacle=obstacle)
+        return PlannedTest(AGED, replace(config, faults=(*chosen,)), _chosen(LastCheck.EVERY_NODE), obstacle=obstacle)
 
     def _tests_of_class(self) -> Iterator[PlannedTest]:
         config = replace(self._base(), options=self._options_for(True), time_limit_s=SHORT_LOAD_S)
-        config = replace(config, pattern=_only_quorum(config.pattern))  # the user's pattern may not fit into that time
+        config = replace(config, pattern=only_quorum(config.pattern))  # the user's pattern may not fit into that time
         plan = self._plan(config)
         if not isinstance(plan.workload, SpecWorkload):
             return
@@ -207,16 +194,12 @@ class Listing:
     def _plan(self, config: RunConfig) -> RunPlan:
         """Return a plan that says what is possible with these nodes and this workload."""
         if (key := (config.nodes, config.workload)) not in self._plans:
-            self._plans[key] = plan_run(replace(config, faults=(), pattern=_only_quorum(config.pattern)))
+            self._plans[key] = plan_run(replace(config, faults=(), pattern=only_quorum(config.pattern)))
         return self._plans[key]
 
     def _explain(self, name: str, plan: RunPlan) -> str:
         assert self._backend is not None
         return explain_unplayable(name, plan, self._backend)
-
-
-def _only_quorum(pattern: SchedulePattern) -> SchedulePattern:
-    return SchedulePattern(quorum="keep") if pattern.quorum == "keep" else SchedulePattern()
 
 
 def _chosen(*checks: LastCheck) -> Setup:
@@ -226,11 +209,6 @@ def _chosen(*checks: LastCheck) -> Setup:
 def _estimate_s(kind: type[Scenario]) -> float:
     rounds = max(kind.shares, 1 if kind.parts is None else cost(kind.parts))
     return ROUND_S * (rounds + bool(kind.snapshots) + (kind.nodes > USUAL_NODES))
-
-
-def seed_for(seed: int, *names: str | int) -> int:
-    """Return the seed of a test, or of its further try. It is short, like that of a run."""
-    return stream(seed, "test", *names).randrange(1_000_000)
 
 
 def without_time_limit(config: RunConfig) -> RunConfig:

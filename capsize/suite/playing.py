@@ -1,5 +1,7 @@
 """Plays one test in a worker, and turns its verdict into a result."""
 
+import hashlib
+import shlex
 import time
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
@@ -7,26 +9,29 @@ from pathlib import Path
 from typing import Any
 
 from capsize.analysis import scenario_results
-from capsize.analysis.ignoring import DID_NOT_RECOVER, Ignored, finding_name
+from capsize.analysis.ignoring import DID_NOT_RECOVER, Ignored, finding_name, names_of
 from capsize.analysis.scenario_checklist import PROBLEM
 from capsize.analysis.scenario_results import Outcome, ScenarioResult, Unplayed, describe_lack, results_of
 from capsize.checker.cluster.expectations import IN_TIME
 from capsize.checker.liveness.stall import STALLS
+from capsize.config import RunConfig
 from capsize.diagnosis.root_cause import find_root_cause, first_sentence
 from capsize.diagnosis.root_cause.consequences import DISKS
 from capsize.diagnosis.suspect_scenarios import shown_ns
-from capsize.errors import Refused
+from capsize.errors import NotReady, Refused, UsageError
 from capsize.history import store
 from capsize.history.cluster.stored_timeline import read_timeline
 from capsize.history.cluster.unused_disks import UNUSED_DISKS
 from capsize.history.health_figures import HealthFigures
 from capsize.history.json_object import JsonObject
 from capsize.history.suite_record import Result
-from capsize.history.verdict import Anomaly, Axis, Verdict
+from capsize.history.verdict import Anomaly, Axis, Validity, Verdict
 from capsize.nemesis.scenario import built_in_scenario
+from capsize.nemesis.schedule import Schedule
 from capsize.run.output.progress_listener import ProgressListener, RunProgress
-from capsize.run.plan.planner import ClusterFactory, create_cluster
+from capsize.run.plan.planner import ClusterFactory, create_cluster, plan_run
 from capsize.run.runner import Finished, run
+from capsize.suite.alarms import Alarms, anomaly_names, any_succeeded, why_unknown
 from capsize.suite.listing import PlannedTest
 from capsize.suite.workload_check import describe, find_unusable
 from capsize.text.formatting import count
@@ -34,11 +39,13 @@ from capsize.text.progress_lines import SharedLine, WarningLine
 
 EXCUSED_BY_IGNORE = frozenset({"health", scenario_results.FIGURE})
 """The checkers whose doubts about coverage follow from any bug that ends a scenario."""
+SCHEDULES = "schedules"
+"""Beside the folders of tests: the schedules that they were given."""
 REASON_AXES = (Axis.SAFETY, Axis.LIVENESS, Axis.HARNESS, Axis.COVERAGE)
 
 
 @dataclass(frozen=True, slots=True)
-class Played:
+class Played(Alarms):
     """One try of a test. `exit_code` is 0 unless it stands against a valid run."""
 
     result: Result
@@ -56,6 +63,16 @@ class Played:
     """Whether its wrong answers came before its first fault."""
     lines: tuple[str, ...] = ()
     """Its warnings, and the other lines of progress that matter for the whole run."""
+    alarms: tuple[str, ...] = ()
+    aliases: tuple[str, ...] = ()
+
+    @property
+    def valid(self) -> Validity:
+        """Whether the try showed a failure, or none although it could have."""
+        if self.alarms:
+            return False
+        is_valid = self.finished is not None and self.finished.verdict.valid is True
+        return True if is_valid and self.result != Result.UNKNOWN else "unknown"
 
 
 @dataclass(slots=True)
@@ -99,20 +116,33 @@ class PlayTest:
                 lines.kept.append(line)
                 test = replace(test, config=usual)
         try:
-            finished = run(
-                test.config, self.root, test.setup, argv=self.argv, listener=listener, open_backend=self.open_backend
-            )
-        except Refused as reason:
-            if not test.setup.is_chosen or not any(map(built_in_scenario, test.config.faults)):
-                raise
-            return Played(Result.SKIPPED, str(reason), seconds=time.monotonic() - began_s)
+            config = test.config if test.schedule is None else self._with_schedule(test.config, test.schedule)
+            argv = self.argv or shlex.split(config.command())
+            finished = run(config, self.root, test.setup, argv=argv, listener=listener, open_backend=self.open_backend)
+        except (NotReady, Refused, UsageError) as error:
+            is_optional = test.is_extra or any(map(built_in_scenario, test.config.faults))
+            if test.is_variant or (isinstance(error, Refused) and test.setup.is_chosen and is_optional):
+                return Played(Result.SKIPPED, str(error), seconds=time.monotonic() - began_s)
+            raise
         played = _result_of(test, finished, self.ignore)
         return replace(played, finished=finished, seconds=time.monotonic() - began_s, lines=tuple(lines.kept))
+
+    def _with_schedule(self, config: RunConfig, schedule: Schedule) -> RunConfig:
+        """Store the schedule, and return the config that follows it until the first anomaly."""
+        text = schedule.to_text()
+        path = self.root / config.folder_name / SCHEDULES / f"{hashlib.sha256(text.encode()).hexdigest()[:12]}.json"
+        store.make_folder(path.parent)
+        store.write_text(path, text)
+        config = replace(config, schedule=str(path))
+        can_stop = plan_run(config).workload.model is not None
+        return replace(config, stop_at_anomaly=can_stop and not config.ignores_anomalies)
 
 
 def _result_of(test: PlannedTest, finished: Finished, ignore: Sequence[str]) -> Played:
     verdict, scenarios = finished.verdict, results_of(finished.verdict)
     scenario = next(iter(scenarios), None) if test.scenario is not None else None
+    if test.schedule is not None and not any_succeeded(verdict):  # the system may not support these requests
+        return Played(Result.LEFT if finished.interrupted else Result.UNKNOWN, why_unknown(verdict), 2)
     if verdict.valid is False:
         excused = EXCUSED_BY_IGNORE if scenarios and test.setup.is_chosen else ()
         played = failure_of(verdict, Ignored.of(verdict, ignore, excused=excused))
@@ -146,6 +176,8 @@ def failure_of(verdict: Verdict, ignored: Ignored) -> Played:
         anomaly=DID_NOT_RECOVER if lead is None else finding_name(lead),
         known_bug=None if lead is None or lead.known_bug is None else lead.known_bug.name,
         ignored=ignored,
+        alarms=anomaly_names(verdict),
+        aliases=names_of(*verdict.anomalies),
         is_stall=bool(ignored.left) and all(each.name in STALLS or IN_TIME in each.details for each in left),
     )
 

@@ -1,20 +1,19 @@
-"""One run of a hunt: what repeats it, and what it showed."""
+"""One simulated run: what repeats it, and what it showed."""
 
 import hashlib
 import json
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Literal
 
-from capsize.analysis.coverage_point import CoveragePoint, points_of_result
-from capsize.analysis.ignoring import first_ignored
-from capsize.diagnosis.catalog import anomaly_name
+from capsize.analysis.coverage_point import CoveragePoint
 from capsize.errors import UsageError
 from capsize.history.migrations.trials import migrate_trial
 from capsize.history.store import read_json
 from capsize.history.versions import VERSIONS
 from capsize.nemesis.schedule import Schedule, parse
+from capsize.suite.alarms import Alarms
 from capsize.text.formatting import count
 
 TRIAL = "trial.json"
@@ -23,9 +22,9 @@ TRIAL = "trial.json"
 
 @dataclass(frozen=True, slots=True)
 class Trial:
-    """Everything that repeats one run of a hunt.
+    """Everything that repeats one simulated run.
 
-    `options` holds what its testbed generated, as trial.json has it: the cluster's size, settings, the load. The
+    `options` holds what the simulator generated, as trial.json has it: the cluster's size, settings, the load. The
     subclasses are the trials that are not simply generated from their seed.
     """
 
@@ -154,59 +153,37 @@ class Reason:
 
 
 @dataclass(frozen=True, slots=True)
-class TrialResult:
-    """The verdict on a trial, and the situations that its cluster was in."""
+class TrialResult(Alarms):
+    """The verdict on a trial, and the situations that its cluster was in. It is small: a simulation has thousands."""
 
     trial: Trial
     valid: bool | Literal["unknown"]
     alarms: tuple[str, ...] = ()
-    """What was wrong, each once: names of anomalies, or ids of Raft invariants."""
     situations: tuple[CoveragePoint, ...] = ()
     """Each once, in the order of their first occurrence."""
     seconds: float = 0.0
-    evidence: str = ""
-    """The run's folder, relative to the hunt's; empty where the trial alone repeats everything."""
     missing: str = ""
     """Why the run proved nothing, if it did not."""
-    batch: str | None = None
-    """The name of the batch, if this is one run of a `LibraryTrial`."""
     reasons: tuple[Reason, ...] = ()
-    """The first anomalies of a simulated run. They are not written to files: the verdict of the run has them."""
+    """The first anomalies."""
     figures: Mapping[str, int] = field(default_factory=dict[str, int])
-    """Numbers of operations, faults and events; not written to files either."""
+    """Numbers of operations, faults and events."""
     script: str = ""
     """The script that was played, and the fault in it."""
     succeeded: tuple[str, ...] = ()
     never_succeeded: tuple[str, ...] = ()
-    """The kinds of requests that succeeded, and those that failed even after healing; not written."""
+    """The kinds of requests that succeeded, and those that failed even after healing."""
     aliases: tuple[str, ...] = ()
-    """All names by which `--ignore` can call its anomalies, such as those of known bugs; not written."""
     judged: tuple[str, ...] = ()
     skipped: Mapping[str, str] = field(default_factory=dict[str, str])
-    """The checks that judged a simulated run, and the obstacle of each that could not; not written."""
+    """The checks that judged a simulated run, and the obstacle of each that could not."""
     is_undecided: bool = False
-    """Whether a check of safety or liveness left a simulated run unknown; not written."""
-    has_open_stall: bool = False
-    """Whether a real run is unknown because of a stall that it could not prove; not written."""
-
-    @property
-    def exact(self) -> bool:
-        """Whether the trial alone repeats the run exactly, as on the simulator."""
-        return not self.evidence
-
-    @property
-    def names(self) -> tuple[str, ...]:
-        """The names of the anomalies, each once, also where an alarm is the id of an invariant."""
-        return tuple(dict.fromkeys(map(anomaly_name, self.alarms)))
+    """Whether a check of safety or liveness left a simulated run unknown."""
 
     @property
     def because(self) -> tuple[str, ...]:
         """The reasons as sentences; those about one key name it."""
         return tuple(reason.text if reason.key is None else reason.headline for reason in self.reasons)
-
-    def first_of(self, names: Iterable[str]) -> str | None:
-        """Return the first of these names of anomalies or known bugs, or ids of invariants, that the run showed."""
-        return first_ignored(names, (*self.alarms, *self.names, *self.aliases))
 
     @property
     def summary(self) -> dict[str, Any]:
@@ -221,31 +198,3 @@ class TrialResult:
         if self.reasons:
             data["anomalies"] = [reason.to_json() for reason in self.reasons]
         return data | ({"script": self.script} if self.script else {})
-
-    def to_json(self) -> dict[str, Any]:
-        """Return the result as one JSON object."""
-        return {
-            "trial": self.trial.to_json(),
-            "valid": self.valid,
-            "alarms": list(self.alarms),
-            "cells": [point.label for point in self.situations],
-            "points": [point.to_json() for point in self.situations],
-            "seconds": round(self.seconds, 3),
-            "evidence": self.evidence,
-            "missing": self.missing,
-            **({"drawn": self.batch} if self.batch else {}),
-        }
-
-    @classmethod
-    def from_json(cls, data: Mapping[str, Any]) -> TrialResult:
-        """Return the result that `to_json` wrote."""
-        return cls(
-            Trial.from_json(data["trial"]),
-            data["valid"],
-            tuple(data["alarms"]),
-            points_of_result(data),
-            data["seconds"],
-            data["evidence"],
-            data.get("missing", ""),
-            data.get("drawn"),
-        )

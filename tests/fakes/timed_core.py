@@ -14,7 +14,7 @@ from capsize.simulator.drivers import reference
 from capsize.simulator.drivers.core import REQUESTS, about_from
 from capsize.simulator.generator import settings_from
 from capsize.simulator.run import Run
-from capsize.suite.testbeds.alarms import anomaly_names
+from capsize.suite.alarms import anomaly_names
 
 HELLO = {
     "protocol": 1,

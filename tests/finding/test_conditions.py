@@ -7,6 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 from stand_in_bug import Bug, new_search, original, run_search
+from stored_result import result_in
 
 from capsize.config import RunConfig
 from capsize.finding.confirmation import weigh
@@ -21,7 +22,6 @@ from capsize.history.verdict import Finding as OnAxis
 from capsize.nemesis.faults.process import Kill
 from capsize.nemesis.faults.skip_time import SkipTime
 from capsize.nemesis.schedule import Schedule, Step
-from capsize.suite.trial import Trial, TrialResult
 
 KILL, SKIP = Step(1.0, 1.0, "kill", 0, Kill("leader")), Step(2.0, 0.0, "skip-time", 0, SkipTime(seconds=5000.0))
 REPRODUCER = RealReproducer(RunConfig(seed=1, faults=()), Schedule((KILL,), 1))
@@ -81,8 +81,7 @@ def test_the_conditions_of_a_run_come_from_its_files(tmp_path):
     (tmp_path / store.HISTORY).write_text("".join(lines))
     (tmp_path / store.RUN).write_text('{"config": {}}')
     (tmp_path / store.VERDICT).write_text(json.dumps(Verdict("run", {Axis.SAFETY: OnAxis(True)}).to_json()))
-    result = TrialResult(Trial(1, {}, Schedule((KILL,) * 3, 1)), True, evidence=tmp_path.name)
-    outcome = observe("stale-read", result, tmp_path.parent)
+    outcome = observe("stale-read", result_in(tmp_path, True), Schedule((KILL,) * 3, 1))
     assert [(each.name, each.point) for each in outcome.strikes] == [
         ("kill on leader", None),
         ("kill", "after write log"),

@@ -11,7 +11,7 @@ from stand_in_bug import Bug, new_search, original, run_search
 from capsize.config import RunConfig
 from capsize.finding.confirmation import MAX_DOUBTFUL, Replay, weigh
 from capsize.finding.file import Finding
-from capsize.finding.outcome import Outcome, Strike, observe
+from capsize.finding.outcome import Outcome, Strike, observe_trial
 from capsize.finding.rate import LUCK, Tally
 from capsize.finding.replay import describe_run
 from capsize.finding.replay_memory import ReplayMemory
@@ -67,7 +67,7 @@ def test_a_finding_without_a_rate_confirms_nothing_and_stops_soon(fingerprint, r
 
 def test_runs_that_prove_nothing_do_not_count():
     unknown = TrialResult(Trial(1, {}, Schedule((), 1)), "unknown", missing="kill never landed")
-    replay = replayed([CLEAN, *repeat(observe("stale-read", unknown, Path("nowhere")), 9)])
+    replay = replayed([CLEAN, *repeat(observe_trial("stale-read", unknown), 9)])
     assert (replay.exit_code, replay.clean, replay.uncounted.doubt) == (2, 1, "kill never landed")
 
 

@@ -70,7 +70,7 @@ def replayed(found, program, runs=200, store=None):
     if memory:
         memory.recall()
     while replay.runs < runs and not replay.is_settled:
-        schedule = replay.next_reproducer().trial.schedule
+        schedule = replay.next_reproducer().unrolled
         outcome, known = program.run(schedule)
         replay.add(weigh(outcome, found))
         replay.add_points(known, schedule)

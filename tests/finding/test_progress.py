@@ -9,6 +9,7 @@ import pytest
 from nemesis_lines import S, line
 from scenario_lines import history_of, in_order, numbered, request, scenario
 from stand_in_bug import original
+from stored_result import result_in
 
 from capsize.checker.cluster.health import Health
 from capsize.config import RunConfig
@@ -29,7 +30,6 @@ from capsize.history.verdict import Finding as OnAxis
 from capsize.nemesis.scenario import SCENARIOS
 from capsize.nemesis.schedule import Schedule
 from capsize.run.plan.scenarios import scenario_step
-from capsize.suite.trial import Trial, TrialResult
 from capsize.version import __version__
 
 NAME = "installed-snapshot"
@@ -79,8 +79,8 @@ def run(tmp_path, *parts, anomaly=None, axes=None, sought="stale-read", **more):
     verdict = replace(verdict, figures={"health": health.figures})
     (folder / store.VERDICT).write_text(json.dumps(verdict.to_json()))
     names = tuple(each.name for each in anomalies)
-    result = TrialResult(Trial(1, {}, SCHEDULE), verdict.valid, names, evidence=folder.name)
-    outcome = replace(observe(sought, result, tmp_path, **more), fingerprint="new")
+    result = result_in(folder, verdict.valid, names)
+    outcome = replace(observe(sought, result, SCHEDULE, **more), fingerprint="new")
     assert Outcome.from_json(json.loads(json.dumps(outcome.to_json()))) == outcome
     return outcome
 

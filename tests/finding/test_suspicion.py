@@ -3,6 +3,7 @@
 import json
 
 import pytest
+from stored_result import result_in
 
 from capsize.checker.cluster import readmission
 from capsize.checker.cluster.crashed import check_crashes
@@ -13,7 +14,6 @@ from capsize.history import store
 from capsize.history.columns import History
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 from capsize.nemesis.schedule import Schedule
-from capsize.suite.trial import Trial, TrialResult
 
 STALL = {"node-stalled"}
 ALL = {"stale-read", "crashed-nil-map", *STALL}
@@ -36,8 +36,8 @@ def observed(run, anomaly, verdict, lines=()):
     (run / store.VERDICT).write_text(json.dumps(verdict.to_json()))
     (run / store.HISTORY).write_text("".join(json.dumps(each) + "\n" for each in lines))
     alarms = tuple(each.name for each in verdict.anomalies)
-    result = TrialResult(Trial(1, {}, Schedule((), 1)), verdict.valid, alarms, evidence=run.name)
-    return observe(anomaly, result, run.parent)
+    result = result_in(run, verdict.valid, alarms)
+    return observe(anomaly, result, Schedule((), 1))
 
 
 @pytest.mark.parametrize(

@@ -1,43 +1,34 @@
 """A hunt on a testbed without a cluster: what it finds, how small it makes it, and that nothing ends it for good."""
 
-import itertools
 import json
 import re
 import signal
-from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import pytest
+from table import ASKED, Table, hunt, showing
 
-from capsize.analysis.coverage_point import CoveragePoint
+from capsize.checker.liveness.progress import OPEN_STALL
 from capsize.cli import invoke
 from capsize.cli.commands.hunt import as_text, note_on_unknown_runs
-from capsize.config import RunConfig
 from capsize.diagnosis.catalog import CATALOG
 from capsize.errors import BackendError, StoreError, UsageError
 from capsize.finding.sources import read_finding
 from capsize.history import store
+from capsize.history.suite_record import Result
 from capsize.history.verdict import Anomaly, Axis, Facts, Finding, Verdict
 from capsize.hunt.folder import FINDINGS, GENERATION, HUNT, HuntFolder, choose_folder, claim_folder
 from capsize.hunt.session import Hunt
 from capsize.hunt.state import HuntState
 from capsize.hunt.supply import Limits, run_hunt
-from capsize.hunt.tried import Tried
-from capsize.nemesis.faults import FAULTS
-from capsize.nemesis.schedule import Schedule, Step
 from capsize.report.issue import issue_text
 from capsize.run.interrupts import EndedEarly, Interrupted, Interruption, interruptible
-from capsize.seed import stream
+from capsize.suite.generator.tried import Tried
 from capsize.suite.testbeds.simulated import simulated_testbed
-from capsize.suite.testbeds.testbed import Testbed
-from capsize.suite.trial import TRIAL, Trial, TrialResult, read_trial
-
-WORDS = ("kill", "halves", "pause-process", "snapshot", "delay", "ring")
-ASKED = {"system": "table"}
-RUN_NUMBERS = itertools.count()
+from capsize.suite.trial import read_trial
 
 
 @pytest.fixture(autouse=True)
@@ -53,49 +44,6 @@ def pauses(monkeypatch: pytest.MonkeyPatch) -> list[float]:
     return waited
 
 
-class Table(Testbed):
-    """Breaks "lost-write" when a kill and a split come together, "stale-read" too when a pause does."""
-
-    def __init__(self, *, flaky: bool = False, stop_after: int = 1 << 30) -> None:
-        self.executed: Counter[str] = Counter()
-        self.flaky = flaky
-        self.stop_after = stop_after
-        self.root = Path()
-
-    about = "a table"
-    faults = WORDS
-
-    def command(self, trial: Trial, folder: Path) -> str:
-        return f"lay the table as {folder / TRIAL} says"
-
-    def generate(self, seed: int) -> Trial:
-        rng = stream(seed, "table")
-        kinds = rng.sample(WORDS, rng.randint(1, 5))
-        steps = [Step(float(n), 1.0, kind, n, FAULTS[kind].draw(rng, n)) for n, kind in enumerate(kinds)]
-        return Trial(seed, {}, Schedule(tuple(steps), seed))
-
-    def execute(self, trial: Trial) -> TrialResult:
-        number = sum(self.executed.values())
-        if number >= self.stop_after:
-            raise KeyboardInterrupt
-        self.executed[trial.name] += 1
-        kinds = {step.kind for step in trial.schedule.steps}
-        broken = {"kill", "halves"} <= kinds and not (self.flaky and number % 3 == 0)
-        alarms = ("lost-write", "stale-read") if broken and "pause-process" in kinds else ("lost-write",) * broken
-        evidence = f"20261219T{next(RUN_NUMBERS):06}Z-s{trial.seed}"
-        (self.root / evidence).mkdir()
-        config = {"config": RunConfig(seed=trial.seed, options=trial.options.get("options", {})).to_json()}
-        (self.root / evidence / store.RUN).write_text(json.dumps(config).ljust(1000))
-        (self.root / evidence / store.SCHEDULE).write_text(trial.schedule.to_text())
-        (self.root / evidence / store.VERDICT).write_text("{}")
-        return TrialResult(trial, not alarms, alarms, tuple(map(CoveragePoint, sorted(kinds))), 0.1, evidence)
-
-
-def hunt(folder: Path, testbed: Table, **more: object) -> Hunt:
-    testbed.root = folder
-    return Hunt(folder, testbed, seed=7, asked=ASKED, **more)  # type: ignore[arg-type]
-
-
 def run_until_first_finding(made: Hunt) -> str:
     for runs in range(1, 70):
         ended = run_hunt(made, Limits(3600, runs=runs))
@@ -107,10 +55,10 @@ def run_until_first_finding(made: Hunt) -> str:
 @pytest.mark.slow
 def test_one_bug_with_two_effects_is_one_finding_of_as_few_faults_as_it_needs(tmp_path: Path) -> None:
     made = hunt(tmp_path / "hunt", Table())
-    assert run_hunt(made, Limits(3600, runs=70)) == "all runs done"
+    assert run_hunt(made, Limits(3600, runs=70)) == "all tests done"
     (finding,) = made.findings
     assert finding.name == "lost-write"
-    assert {step.kind for step in finding.best.trial.schedule.steps} == {"kill", "halves"}
+    assert {step.kind for step in finding.finding.reproducer.schedule.steps} == {"kill", "halves"}
     assert not finding.open
     assert finding.other_anomalies["stale-read"] > 0
     assert made.exit_code == 1
@@ -122,7 +70,7 @@ def test_one_bug_with_two_effects_is_one_finding_of_as_few_faults_as_it_needs(tm
 @pytest.mark.slow
 def test_the_crash_of_a_real_server_does_not_hide_behind_another_finding(tmp_path: Path) -> None:
     class Crashing(Table):
-        def execute(self, trial: Trial) -> TrialResult:
+        def execute(self, trial):
             result = super().execute(trial)
             crashes = result.alarms and any(step.kind == "snapshot" for step in trial.schedule.steps)
             return replace(result, alarms=(*result.alarms, "crashed-no-member")) if crashes else result
@@ -132,20 +80,20 @@ def test_the_crash_of_a_real_server_does_not_hide_behind_another_finding(tmp_pat
     lost, crash = made.findings
     assert (lost.name, crash.name) == ("lost-write", "crashed-no-member")
     assert 0 < crash.runs < lost.runs
-    assert {step.kind for step in crash.best.trial.schedule.steps} == {"kill", "halves", "snapshot"}
+    assert {step.kind for step in crash.finding.reproducer.schedule.steps} == {"kill", "halves", "snapshot"}
     assert all(finding.run(result).is_dir() for finding in made.findings for result in (finding.first, finding.best))
 
 
 def test_a_hunt_whose_limit_is_reached_says_what_it_still_finishes(tmp_path: Path) -> None:
     class Broken(Table):
-        def execute(self, trial: Trial) -> TrialResult:
-            return replace(super().execute(trial), valid=False, alarms=("lost-write",))
+        def execute(self, trial):
+            return showing(super().execute(trial), "lost-write")
 
     lines: list[str] = []
     run_hunt(hunt(tmp_path / "hunt", Broken(), log=lines.append), Limits(3600, runs=1))
     ending = [line for line in lines if line.startswith("ending")]
     assert len(ending) == 1
-    assert re.search(r"all runs\b.*\bone repetition\b.*\b1 new finding$", ending[0])
+    assert re.search(r"all tests\b.*\bone repetition\b.*\b1 new finding$", ending[0])
 
 
 def test_a_hunt_says_when_its_time_will_end_during_a_run(tmp_path: Path) -> None:
@@ -160,30 +108,31 @@ def test_a_hunt_says_when_its_time_will_end_during_a_run(tmp_path: Path) -> None
 @pytest.mark.slow
 def test_a_finding_names_the_settings_that_it_needs_and_no_other(tmp_path: Path) -> None:
     class Laid(Table):
-        def generate(self, seed: int) -> Trial:
-            return replace(super().generate(seed), options={"options": {"cloth": "red", "legs": "3"}, "nodes": 3})
+        def test(self, *place):
+            test = super().test(*place)
+            return replace(test, config=replace(test.config, options={"snapshot_every": "10", "append_max": "2"}))
 
-        def execute(self, trial: Trial) -> TrialResult:
+        def execute(self, trial):
             result = super().execute(trial)
-            return result if "legs" in trial.options.get("options", {}) else replace(result, valid=True, alarms=())
+            return result if "append_max" in trial.config.options else showing(result)
 
     made = hunt(tmp_path / "hunt", Laid())
     run_hunt(made, Limits(3600, runs=70))
     (finding,) = made.findings
-    assert finding.best.trial.options["options"] == read_finding(finding.folder).reproducer.settings == {"legs": "3"}
+    assert read_finding(finding.folder).reproducer.settings == {"append_max": "2"}
 
 
 def test_runs_that_proved_nothing_are_counted_with_what_the_last_one_lacked(tmp_path: Path) -> None:
     missing = "none of 9 incr operations succeeded: there is no incr"
 
     class Mute(Table):
-        def execute(self, trial: Trial) -> TrialResult:
-            return TrialResult(trial, "unknown", missing=missing)
+        def execute(self, trial):
+            return replace(showing(super().execute(trial)), result=Result.UNKNOWN, reason=missing)
 
     made = hunt(tmp_path / "mute", Mute())
     run_hunt(made, Limits(600, runs=3))
     note = note_on_unknown_runs(made)
-    assert re.match(r"3 of 3 runs\b.*\bnothing\b.*\blast\b", note)
+    assert re.match(r"3 of 3 tests\b.*\bnothing\b.*\blast\b", note)
     assert note.endswith(missing)
     made = hunt(tmp_path / "table", Table())
     run_hunt(made, Limits(600, runs=3))
@@ -193,7 +142,7 @@ def test_runs_that_proved_nothing_are_counted_with_what_the_last_one_lacked(tmp_
 class Rule(Table):
     """Breaks a rule of Raft, which its trials call by its number."""
 
-    def execute(self, trial: Trial) -> TrialResult:
+    def execute(self, trial):
         result = super().execute(trial)
         return replace(result, alarms=("I16", *result.alarms)) if result.alarms else result
 
@@ -205,7 +154,7 @@ def test_a_finding_has_the_name_of_the_broken_rule_and_not_its_number(tmp_path: 
     run_hunt(made, Limits(3600, runs=40))
     (finding,) = made.findings
     assert (finding.name, finding.folder.name) == ("committed-without-a-majority", "committed-without-a-majority")
-    assert any(line.startswith("found     committed-without-a-majority, in run") for line in lines)
+    assert any(line.startswith("found     committed-without-a-majority, in test") for line in lines)
     assert not finding.open, "its smallest schedule was found"
     assert "I16" not in (finding.folder / "issue.md").read_text().split("```")[0]
 
@@ -213,10 +162,10 @@ def test_a_finding_has_the_name_of_the_broken_rule_and_not_its_number(tmp_path: 
 @pytest.mark.slow
 def test_a_rule_that_traces_and_polled_states_show_broken_is_one_finding(tmp_path: Path) -> None:
     class Polled(Rule):
-        def execute(self, trial: Trial) -> TrialResult:
+        def execute(self, trial):
             result = super().execute(trial)
-            name = "I1" if trial.seed % 2 else "two-leaders-in-a-term"
-            return replace(result, alarms=(name,) if result.alarms else ())
+            name = "I1" if trial.config.seed % 2 else "two-leaders-in-a-term"
+            return showing(result, name) if result.alarms else result
 
     made = hunt(tmp_path, Polled())
     run_hunt(made, Limits(3600, runs=64))
@@ -230,19 +179,20 @@ def test_the_last_screen_says_what_is_wrong_how_often_how_small_and_how_to_repea
     made = hunt(tmp_path, Rule())
     text = as_text(made, run_hunt(made, Limits(3600, runs=40)), 9.0, "capsize hunt")
     _, found, means, issue, repeat, again = text.splitlines()
-    assert found.startswith("  committed-without-a-majority  reproduced in 10 of 10 runs · seen in ")
+    assert found.startswith("  committed-without-a-majority  reproduced in 10 of 10 tests · seen in ")
     assert found.endswith("2 faults")
     assert means.strip() == CATALOG["committed-without-a-majority"].meaning
     folder = tmp_path / FINDINGS / "committed-without-a-majority"
     assert issue == f"      issue   {folder / store.ISSUE}"
-    assert repeat == f"      repeat  lay the table as {folder / TRIAL} says"
+    assert repeat == f"      repeat  {made.triage.command(made.findings[0])}"
+    assert f" --schedule {folder / store.SCHEDULE} " in repeat
     assert again == "  continue  capsize hunt"
 
 
 @pytest.mark.slow
 def test_a_finding_says_which_nodes_did_what_in_its_smallest_run(tmp_path: Path) -> None:
     class Refusing(Table):
-        def execute(self, trial: Trial) -> TrialResult:
+        def execute(self, trial):
             result = super().execute(trial)
             if not result.alarms:
                 return result
@@ -255,7 +205,7 @@ def test_a_finding_says_which_nodes_did_what_in_its_smallest_run(tmp_path: Path)
                 for node in ("n1", "n2")
             )  # fmt: skip
             verdict = Verdict("run", {Axis.SAFETY: Finding(False)}, anomalies)
-            store.write_json(tmp_path / result.evidence / store.VERDICT, verdict.to_json())
+            store.write_json(result.finished.folder / store.VERDICT, verdict.to_json())
             return replace(result, alarms=("I26",))
 
     testbed = Refusing()
@@ -271,7 +221,7 @@ def test_the_issue_of_a_finding_has_the_proof_of_its_run(tmp_path: Path) -> None
     trial = read_trial(Path(__file__).parents[1] / "golden" / "trials" / "vote.no_fsync.json")
     testbed = simulated_testbed("raft")
     made = Hunt(tmp_path, testbed, seed=7, asked={})
-    made.triage.add(testbed.execute(trial), run_number=1)
+    made.triage.add(testbed.execute(trial), number=1)
     (finding,) = made.findings
     issue = (finding.folder / store.ISSUE).read_text()
     assert issue.partition("## How often")[0] == issue_text(finding.run(finding.best)).partition("## To repeat")[0]
@@ -314,7 +264,7 @@ def test_the_terminal_the_issue_and_the_file_give_the_same_rate(tmp_path: Path) 
     rate = read_finding(finding.folder).tally
     assert 0 < rate.came_back < rate.tries
     for text in (finding.status, (finding.folder / "issue.md").read_text(), hunt(tmp_path, testbed).findings[0].status):
-        assert f"in {rate} runs" in text
+        assert f"in {rate} " in text
 
 
 @pytest.mark.slow
@@ -345,10 +295,10 @@ def test_what_a_busy_machine_can_cause_counts_only_if_it_comes_back(tmp_path: Pa
     class Slow(Table):
         invalid_runs = 0
 
-        def execute(self, trial: Trial) -> TrialResult:
+        def execute(self, trial):
             result = super().execute(trial)
             if not result.alarms or (self.invalid_runs and not comes_back):
-                return replace(result, valid=True, alarms=())
+                return showing(result)
             self.invalid_runs += 1
             return replace(result, alarms=("did-not-recover",))
 
@@ -371,28 +321,20 @@ def test_what_a_busy_machine_can_cause_counts_only_if_it_comes_back(tmp_path: Pa
 def test_a_stall_does_not_hide_a_certain_anomaly_of_its_runs(tmp_path: Path, first, later, counts) -> None:
     testbed = Table()
     made = hunt(tmp_path / "hunt", testbed)
-    result = testbed.execute(testbed.generate(1))
+    result = testbed.execute(testbed.test(1, 1))
     for number, others in enumerate((first, later)):
-        made.triage.add(replace(result, valid=False, alarms=("reads-stalled", *others)), number)
+        made.triage.add(showing(result, "reads-stalled", *others), number)
     assert [finding.is_confirmed for finding in made.findings] == [counts]
 
 
-@pytest.mark.parametrize(
-    ("changes", "first_word"),
-    [
-        ({"valid": "unknown"}, "NOTHING"),
-        ({"valid": "unknown", "has_open_stall": True}, "UNKNOWN"),
-        ({"valid": False, "alarms": ("majority-stalled",)}, "UNKNOWN"),
-    ],
-)
-def test_a_hunt_with_an_unconfirmed_stall_is_unknown(tmp_path: Path, changes, first_word) -> None:
-    testbed = Table()
-    made = hunt(tmp_path / "hunt", testbed)
-    result = replace(testbed.execute(testbed.generate(1)), **{"alarms": (), **changes})
-    made.state.learned_runs, made.state.verdicts["true"] = 10, 9
-    made.state.count(result)
-    if result.alarms:
-        made.triage.add(result, 1)
+@pytest.mark.parametrize(("figures", "first_word"), [({}, "NOTHING"), ({"progress": {OPEN_STALL: True}}, "UNKNOWN")])
+def test_a_hunt_with_an_unproved_stall_is_unknown(tmp_path: Path, figures, first_word) -> None:
+    table = Table()
+    made, test = hunt(tmp_path / "hunt", table), table.test(1, 1)
+    for position in range(2):
+        made.record_test(position, test, result := showing(table.execute(test)))
+    finished = replace(result.finished, verdict=Verdict("run", {}, figures=figures))
+    made.record_test(2, test, replace(result, result=Result.UNKNOWN, finished=finished))
     made.state = HuntState.from_json(made.state.to_json())
     text = as_text(made, "its time is over", 1, "again")
     assert text.startswith(first_word)
@@ -403,7 +345,7 @@ def test_a_hunt_ends_at_once_when_its_system_cannot_be_asked(tmp_path: Path) -> 
     class Mistaken(Table):
         tried = 0
 
-        def execute(self, trial: Trial) -> TrialResult:
+        def execute(self, trial):
             self.tried += 1
             raise UsageError("--workload: n0 does not speak lin-kv")
 
@@ -429,17 +371,16 @@ def test_a_hunt_that_was_killed_goes_on_as_if_nothing_had_happened(tmp_path: Pat
     assert first.executed + second.executed == table.executed
     assert again.runs == whole.runs == 70
     assert list(again.search.lines()) == list(whole.search.lines())
-    assert [each.best.trial for each in again.findings] == [each.best.trial for each in whole.findings]
+    assert [each.finding.reproducer.schedule for each in again.findings] == [
+        each.finding.reproducer.schedule for each in whole.findings
+    ]
 
 
-@pytest.mark.slow
-def test_a_finding_that_did_not_come_to_the_disk_is_found_again(tmp_path: Path) -> None:
-    run_hunt(hunt(tmp_path, Table()), Limits(3600, runs=31))
-    for path in (tmp_path / FINDINGS / "lost-write").iterdir():
-        path.unlink()
+def test_a_hunt_continues_after_a_line_that_a_full_disk_has_cut(tmp_path: Path) -> None:
+    run_hunt(hunt(tmp_path, Table()), Limits(3600, runs=3))
     with (tmp_path / GENERATION).open("a") as file:
-        file.write('{"trial": {"seed')  # as a full disk leaves a line
-    assert [finding.name for finding in hunt(tmp_path, Table()).findings] == ["lost-write"]
+        file.write('{"position": 3, "poi')
+    assert hunt(tmp_path, Table()).runs == 3
 
 
 @pytest.mark.slow
@@ -460,8 +401,8 @@ def test_the_first_run_with_a_further_anomaly_is_kept(tmp_path):
     class Further(Table):
         def execute(self, trial):
             result = super().execute(trial)
-            if result.alarms and made.findings and trial.seed != made.findings[0].first.trial.seed:
-                later.append(result.evidence)
+            if result.alarms and made.findings and trial.config.seed != made.findings[0].finding.reproducer.seed:
+                later.append(result.finished.folder.name)
                 return replace(result, alarms=(*result.alarms, "dirty-read"))
             return result
 
@@ -484,13 +425,13 @@ def test_a_full_disk_keeps_the_latest_run(tmp_path: Path, monkeypatch: pytest.Mo
 
 def test_trials_that_cannot_be_carried_out_end_the_hunt_only_in_a_row(tmp_path: Path) -> None:
     class Broken(Table):
-        def execute(self, trial: Trial) -> TrialResult:
-            if trial.seed % 3 == 0:
+        def execute(self, trial):
+            if trial.config.seed % 3 == 0:
                 raise BackendError("the engine is gone")
             return super().execute(trial)
 
     class Gone(Table):
-        def execute(self, trial: Trial) -> TrialResult:
+        def execute(self, trial):
             raise BackendError("the engine is gone")
 
     made = hunt(tmp_path / "broken", Broken())
@@ -504,14 +445,14 @@ def test_a_hunt_outlasts_an_engine_that_is_away_for_minutes(tmp_path: Path, paus
     class Restarting(Table):
         away = 0
 
-        def execute(self, trial: Trial) -> TrialResult:
+        def execute(self, trial):
             if self.executed.total() == 2 and self.away < 4:
                 self.away += 1
                 raise BackendError("the engine is gone")
             return super().execute(trial)
 
     made = hunt(tmp_path, Restarting())
-    assert run_hunt(made, Limits(900, runs=4)) == "all runs done"
+    assert run_hunt(made, Limits(900, runs=4)) == "all tests done"
     assert made.runs == 4
     assert pauses == sorted(pauses)
     assert sum(pauses) > 400
@@ -519,7 +460,7 @@ def test_a_hunt_outlasts_an_engine_that_is_away_for_minutes(tmp_path: Path, paus
 
 def test_a_hunt_that_never_ran_a_trial_does_not_wait(tmp_path: Path, pauses: list[float]) -> None:
     class Gone(Table):
-        def execute(self, trial: Trial) -> TrialResult:
+        def execute(self, trial):
             raise BackendError("the engine is gone")
 
     with pytest.raises(BackendError, match="in a row"):
@@ -540,7 +481,7 @@ def test_a_hunt_outlasts_a_disk_that_is_full_for_a_while(
 
     monkeypatch.setattr(store, "write_json", full)
     made = hunt(tmp_path, Table())
-    assert run_hunt(made, Limits(900, runs=4)) == "all runs done"
+    assert run_hunt(made, Limits(900, runs=4)) == "all tests done"
     assert len(pauses) == 1
 
 
@@ -550,7 +491,7 @@ def test_a_hunt_that_cannot_go_on_still_prints_what_it_found(
     class Dying(Table):
         found = False
 
-        def execute(self, trial: Trial) -> TrialResult:
+        def execute(self, trial):
             if self.found:
                 raise BackendError("the engine is gone")
             result = super().execute(trial)
@@ -559,18 +500,19 @@ def test_a_hunt_that_cannot_go_on_still_prints_what_it_found(
 
     table = Dying()
     table.root = tmp_path / "hunt-raft"
-    monkeypatch.setattr("capsize.cli.commands.hunt._real", lambda *_: (table, "a table"))
+    monkeypatch.setattr("capsize.cli.commands.hunt._generator", lambda *_: table)
+    monkeypatch.setattr("capsize.cli.commands.hunt.PlayTest", lambda *_, **__: table)
     assert invoke(["hunt", "--store", str(tmp_path), "--seed", "7"]) == 1
     first, found, *_ = capsys.readouterr().out.splitlines()
     assert first.startswith("FOUND ")
-    assert "5 trials in a row" in first
+    assert "5 tests in a row" in first
     assert first.endswith("the engine is gone")
     assert found.startswith("  lost-write  ")
 
 
 def test_a_signal_ends_it_and_the_trial_is_done_again(tmp_path: Path) -> None:
     class Ended(Table):
-        def execute(self, trial: Trial) -> TrialResult:
+        def execute(self, trial):
             if len(self.executed) == 3:
                 signal.raise_signal(signal.SIGINT)
                 raise EndedEarly("interrupted")
@@ -586,7 +528,7 @@ def test_a_signal_ends_it_and_the_trial_is_done_again(tmp_path: Path) -> None:
 
 def test_a_signal_that_a_run_takes_before_its_load_begins_ends_the_hunt_too(tmp_path: Path) -> None:
     class Signalled(Table):
-        def execute(self, trial: Trial) -> TrialResult:
+        def execute(self, trial):
             with interruptible() as interruption:
                 if self.executed.total() == 3:
                     try:
@@ -629,7 +571,7 @@ def test_a_hunt_that_was_killed_during_its_first_run_is_continued(tmp_path: Path
     during_the_run: dict[str, Any] = {}
 
     class Killed(Table):
-        def execute(self, trial: Trial) -> TrialResult:
+        def execute(self, trial):
             during_the_run.update(store.read_json(folder / HUNT))
             raise KeyboardInterrupt
 
@@ -670,7 +612,7 @@ def test_a_fault_whose_heal_always_fails_is_left_out_until_it_heals(tmp_path: Pa
 
 def test_a_run_that_outlasts_the_time_limit_is_cut_short(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     class Stalled(Table):
-        def execute(self, trial: Trial) -> TrialResult:
+        def execute(self, trial):
             with interruptible() as interruption:
                 if not interruption.waiter.sleep(120, "a node that never answers"):
                     raise EndedEarly(f"interrupted by {interruption.by}")

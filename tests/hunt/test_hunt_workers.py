@@ -2,42 +2,33 @@
 
 from collections.abc import Collection
 from concurrent.futures import Future
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from table import Table, hunt, showing
 
-from capsize.analysis.coverage_point import CoveragePoint
 from capsize.errors import BackendError
 from capsize.history import store
+from capsize.history.suite_record import Result
 from capsize.hunt.folder import HuntFolder
-from capsize.hunt.session import Hunt
 from capsize.hunt.state import HuntState
 from capsize.hunt.supply import Limits, run_hunt
-from capsize.hunt.tried import Tried
-from capsize.nemesis.schedule import Schedule
-from capsize.suite.testbeds.testbed import Testbed
-from capsize.suite.trial import Trial, TrialResult
+from capsize.suite.generator.tried import Tried
 
 
-class Sound(Testbed):
-    about, faults = "a sound system", ()
+class Sound(Table):
+    def __init__(self, verdicts: tuple[object, ...] = ()) -> None:
+        super().__init__()
+        self.verdicts, self.seeds = list(verdicts), []
 
-    def __init__(self, evidence: str = "", verdicts: tuple[object, ...] = ()) -> None:
-        self.evidence, self.verdicts = evidence, list(verdicts)
-        self.seeds: list[int] = []
-
-    def generate(self, seed: int) -> Trial:
-        return Trial(seed, {}, Schedule((), seed))
-
-    def execute(self, trial: Trial) -> TrialResult:
+    def execute(self, test):
         verdict = self.verdicts.pop(0) if self.verdicts else True
         if isinstance(verdict, BaseException):
             raise verdict
-        self.seeds.append(trial.seed)
-        return TrialResult(trial, verdict, situations=(CoveragePoint(str(trial.seed % 9)),), evidence=self.evidence)
-
-    def command(self, trial: Trial, folder: Path) -> str:
-        return ""
+        self.seeds.append(test.config.seed)
+        result = showing(super().execute(test))
+        return result if verdict is True else replace(result, result=Result.UNKNOWN, exit_code=2)
 
 
 class Crowd:
@@ -45,25 +36,21 @@ class Crowd:
 
     def __init__(self, size: int, monkeypatch: pytest.MonkeyPatch, index: int = -1) -> None:
         self.size, self.index = size, index
-        self.running: list[tuple[Future[TrialResult], Sound, Trial]] = []
+        self.running: list[tuple[Future, Sound, object]] = []
         self.busy: list[int] = []
         monkeypatch.setattr("capsize.suite.loop.wait", self.wait)
 
-    def submit(self, task: Sound, trial: Trial) -> Future[TrialResult]:
-        self.running.append((Future(), task, trial))
+    def submit(self, task: Sound, test) -> Future:
+        self.running.append((Future(), task, test))
         return self.running[-1][0]
 
     def wait(self, futures: Collection[object], *_: object) -> None:
         self.busy.append(len(futures))
-        future, task, trial = self.running.pop(self.index)
+        future, task, test = self.running.pop(self.index)
         try:
-            future.set_result(task.execute(trial))
+            future.set_result(task.execute(test))
         except BackendError as error:
             future.set_exception(error)
-
-
-def hunt(folder: Path, testbed: Sound) -> Hunt:
-    return Hunt(folder, testbed, seed=7, asked={})
 
 
 def test_no_worker_waits_for_the_end_of_a_generation(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -72,11 +59,11 @@ def test_no_worker_waits_for_the_end_of_a_generation(tmp_path: Path, monkeypatch
     crowd = Crowd(64, monkeypatch)
     run_hunt(crowded, Limits(3600, runs=100), crowd)
     assert crowd.busy[:37] == [64] * 37
-    assert (crowded.runs, list(crowded.search.lines())) == (100, list(alone.search.lines()))
+    assert (crowded.runs, crowded.search.situations) == (100, alone.search.situations)
 
 
 def test_a_killed_hunt_keeps_real_runs_that_overtook_others(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    testbed = Sound("run", (*[True] * 40, KeyboardInterrupt()))
+    testbed = Sound((*[True] * 40, KeyboardInterrupt()))
     with pytest.raises(KeyboardInterrupt):
         run_hunt(hunt(tmp_path, testbed), Limits(3600), Crowd(4, monkeypatch))
     again = hunt(tmp_path, testbed)
@@ -86,7 +73,7 @@ def test_a_killed_hunt_keeps_real_runs_that_overtook_others(tmp_path: Path, monk
 
 
 def test_runs_that_fail_together_count_as_one_failure(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    made = hunt(tmp_path, Sound("run", (BackendError("the engine restarts"),) * 8))
+    made = hunt(tmp_path, Sound((BackendError("the engine restarts"),) * 8))
     run_hunt(made, Limits(3600, runs=9), Crowd(8, monkeypatch, index=0))
     assert (made.runs, made.state.failed) == (9, 8)
 

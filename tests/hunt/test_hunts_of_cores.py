@@ -128,7 +128,7 @@ def test_a_signal_ends_a_hunt_whose_driver_computes_without_end(core: Core, tmp_
     assert (hunt.runs, hunt.findings) == (0, []), "it did not wait until the driver counts as hung"
     hang.unlink()
     hunt = Hunt(tmp_path / "hunt", testbed, seed=1, asked={})
-    assert run_hunt(hunt, Limits(600, runs=1)) == "all runs done"
+    assert run_hunt(hunt, Limits(600, runs=1)) == "all tests done"
     assert (hunt.runs, hunt.findings) == (1, [])
 
 

@@ -2,7 +2,6 @@
 
 import json
 from dataclasses import replace
-from pathlib import Path
 
 from capsize.analysis.coverage_point import CoveragePoint
 from capsize.hunt.search import GENERATION_SIZE, Search, as_stored
@@ -10,18 +9,14 @@ from capsize.nemesis.faults import FAULTS
 from capsize.nemesis.schedule import Schedule, Step
 from capsize.nemesis.trigger import trigger_from_json
 from capsize.seed import stream
-from capsize.suite.testbeds.testbed import Testbed
-from capsize.suite.trial import LibraryTrial, Trial, TrialResult
+from capsize.suite.trial import LibraryTrial, Trial
 
 
-class Table(Testbed):
-    """A testbed without a cluster: a trial comes into the situations that its options name."""
+class Table:
+    """A simulator without runs."""
 
-    about = "a table"
-    faults = ("kill",)
-
-    def command(self, trial: Trial, folder: Path) -> str:
-        return ""
+    def first_trials(self):
+        return ()
 
     def generate(self, seed: int) -> Trial:
         rng = stream(seed, "table")
@@ -30,23 +25,14 @@ class Table(Testbed):
         )
         return Trial(seed, {"nodes": rng.randint(1, 7)}, Schedule(steps, seed))
 
-    def execute(self, trial: Trial) -> TrialResult:
-        situations = f"size: {trial.options['nodes']} nodes", f"faults: {len(trial.schedule.steps)}"
-        return TrialResult(trial, True, (), tuple(map(CoveragePoint, situations)), 0.5)
+    def execute(self, trial: Trial) -> tuple[CoveragePoint, ...]:
+        return CoveragePoint(f"size: {trial.options['nodes']} nodes"), CoveragePoint(
+            f"{len(trial.schedule.steps)} faults"
+        )
 
 
 def generation(search, number):
     return [search.trial(number * GENERATION_SIZE + index) for index in range(GENERATION_SIZE)]
-
-
-def test_a_trial_and_its_result_survive_json() -> None:
-    trial = Table().generate(5)
-    result = TrialResult(trial, "unknown", ("I7",), (CoveragePoint("a leader fell"),), 1.25, "hunts/1")
-    again = TrialResult.from_json(json.loads(json.dumps(result.to_json())))
-    assert again == result
-    assert again.trial.name == trial.name
-    older = {key: value for key, value in result.to_json().items() if key != "points"}
-    assert TrialResult.from_json({**older, "cells": {"a leader fell": 250}}) == result, "as older files have it"
 
 
 def test_a_drawn_trial_has_the_name_that_it_has_after_an_interruption() -> None:
@@ -67,8 +53,8 @@ def test_a_trial_follows_from_the_seed_and_its_position() -> None:
 
 
 def test_the_library_gets_its_share_and_the_other_trials_are_numbered_without_gaps() -> None:
-    search = Search(7, Table(), library=Table())
-    trials = [search.trial(position, lambda seed, number: number) for position in range(100)]
+    search = Search(7, Table())
+    trials = [search.batch_or_number(position) for position in range(100)]
     assert [trial for trial in trials if not isinstance(trial, LibraryTrial)] == list(range(70))
 
 

@@ -296,10 +296,11 @@ def test_the_later_runs_of_a_campaign_share_the_scenarios_and_continue_the_gener
 
 
 @pytest.mark.slow
-def test_further_tests_are_generated_scenarios_and_aged_clusters() -> None:
+def test_further_tests_are_those_of_a_hunt_and_can_be_selected() -> None:
     extra = list(islice(listing().extra_tests(), 20))
     assert len({test.name for test in extra} - listed().keys()) == 20
-    assert {test.scenario is None for test in extra} == {True, False}
+    assert {test.name.partition("#")[0] for test in extra} == {"generated", "aged", "random"}
+    assert [listing().extra_test(test.name) for test in extra[6:9]] == extra[6:9]
 
 
 @pytest.mark.parametrize(("limit_s", "share_s"), [(20, 20), (40, 30)])

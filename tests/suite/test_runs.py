@@ -105,7 +105,7 @@ def test_a_longer_run_goes_on_with_generated_tests(capsize, monkeypatch):
     tests = ScriptedTests(monkeypatch)
     monkeypatch.setattr("capsize.suite.suite.Suite.seconds", property(lambda suite: float(len(tests.tries))))
     assert capsize("run -k restart --for 5s")[0] == 0
-    assert [name.count("/") for name in tests.tries] == [0, 5, 5, 5, 5]
+    assert list(tests.tries) == ["restart", "generated#2", "aged#2", "generated#3", "random#2"]
 
 
 def test_ctrl_c_keeps_the_finished_tests_and_is_not_valid(capsize, monkeypatch, tmp_path):
@@ -188,7 +188,6 @@ def test_last_failed_and_its_repeat_command_play_the_same_aged_cluster(capsize, 
 def test_the_further_tests_of_a_longer_run_can_be_played_again(capsize, monkeypatch):
     tests = ScriptedTests(monkeypatch, usual="lost-write")
     tests.script["restart"] = ["passed"]
-    monkeypatch.setattr("capsize.suite.listing.AGED_EVERY", 2)
     monkeypatch.setattr("capsize.suite.suite.Suite.seconds", property(lambda suite: float(len(suite.order))))
     _, generated, aged = json.loads(capsize("run -k restart --for 3s --json")[1][0])["tests"]
     assert results(capsize("run --last-failed --json")[1]) == {generated["name"]: "failed", "aged#2": "failed"}

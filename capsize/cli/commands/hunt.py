@@ -22,16 +22,12 @@ from capsize.cli.progress import Progress
 from capsize.cluster.backends.choose import backend_for, backend_for_run
 from capsize.cluster.backends.run_manifest import run_manifests
 from capsize.cluster.loading.find import load, make
-from capsize.config import DEFAULT, RunConfig, flag_of
+from capsize.config import RunConfig, flag_of
 from capsize.diagnosis.preemptions import PREEMPTED
 from capsize.errors import CapsizeError, StoreError, UsageError
-from capsize.finding.reproducer import RealReproducer
 from capsize.history import store
-from capsize.hunt.fault_runs import list_outages
 from capsize.hunt.finding import UNCONFIRMED_FIX, HuntFinding
-from capsize.hunt.focus import Focus
 from capsize.hunt.folder import claim_folder
-from capsize.hunt.scenario_runs import ScenarioRuns
 from capsize.hunt.session import Hunt
 from capsize.hunt.supply import Limits, run_hunt
 from capsize.nemesis.faults.preemption import Preempt
@@ -40,10 +36,11 @@ from capsize.report.stored_run import StoredRun
 from capsize.run.interrupts import interruptible
 from capsize.run.plan.planner import prepare_system
 from capsize.run.plan.upgrade import blaming_then, make_upgraded
+from capsize.suite.generator.space import Space
+from capsize.suite.generator.turns import TestGenerator
+from capsize.suite.playing import PlayTest
 from capsize.suite.testbeds.library import library_for_hunt
-from capsize.suite.testbeds.real_nodes import RealNodes, real_nodes
-from capsize.suite.testbeds.simulated import DEPENDS_ON_IDS, simulated_testbed
-from capsize.suite.testbeds.testbed import Testbed
+from capsize.suite.testbeds.simulated import DEPENDS_ON_IDS, SimulatedCore, simulated_testbed
 from capsize.suite.workers import open_workers
 from capsize.suite.workload_check import describe, find_unusable
 from capsize.text.formatting import count
@@ -69,13 +66,13 @@ GENERATED = ("workload", "faults", "time_limit_s", "nodes", "concurrency", "rate
 @click.option(
     "--for", "seconds", type=options.DURATION, default="8h", help="How long to hunt, not counting interruptions."
 )
-@click.option("--runs", type=options.Number(int, 1), help="Maximum number of runs.")
+@click.option("--runs", type=options.Number(int, 1), help="Maximum number of tests.")
 @click.option(
     "--keep",
     "disk_bytes",
     type=options.SIZE,
     default="10GB",
-    help="Disk space for the runs. Beyond it, the oldest runs without a finding are deleted.",
+    help="Disk space for the tests. Beyond it, the oldest tests without a finding are deleted.",
 )
 @options.ignore
 @options.program
@@ -105,8 +102,8 @@ def hunt(
 ) -> int:
     """Search for bugs for minutes or hours, and write them up.
 
-    Each run gets scenarios or random faults, and a workload, sizes and settings. Values that you set with an option
-    stay fixed. When a run fails, the hunt reproduces the failure, shrinks it, and writes an issue.
+    Each test gets scenarios or random faults, and a workload, sizes and settings. Values that you set with an option
+    stay fixed. When a test fails, the hunt reproduces the failure, shrinks it, and writes an issue.
 
     The same command continues an unfinished hunt.
     """
@@ -120,28 +117,23 @@ def hunt(
         Progress(quiet=quiet) as progress,
         open_workers(workers, progress.log, clusters=clusters, overbook=True) as pool,
     ):
+        generator = None
         if simulated:
-            testbed, why = _simulator(core, config, given, progress.log)
+            simulator = _simulator(core, config, given, progress.log)
         else:
-            testbed, why = _real(replace(config, name=name), given, store, progress.log)
-        progress.log(backend_line(why))
-        folder = claim_folder(store, name, asked, seconds, runs)
-        focus, library = None, None
-        if isinstance(testbed, RealNodes):
-            testbed = replace(testbed, base=replace(testbed.base, name=folder.name))
-            focus = _focus(testbed, has_default_faults=config.faults == (DEFAULT,))
+            generator, simulator = _generator(replace(config, name=name), progress.log), None
             if "://" in workers:
                 progress.log("library   not simulated: the machines of --workers do not have its driver")
             else:
-                library = library_for_hunt(testbed.base, given, progress.log)
+                simulator = library_for_hunt(config, given, progress.log)
+        folder = claim_folder(store, name, asked, seconds, runs)
         session = Hunt(
             folder,
-            testbed,
+            simulator,
             seed=config.seed,
             asked=asked,
-            focus=focus,
-            library=library,
-            ignore=ignore,
+            generator=generator,
+            task=PlayTest(store, ignore=tuple(ignore)),
             argv=sys.argv,
             log=progress.log,
             show=progress.status,
@@ -150,8 +142,8 @@ def hunt(
         if session.resumed:
             _clean_up_crashed_runs(folder)
         began = time.monotonic()
-        if focus is not None and "://" not in workers:
-            unusable = find_unusable(focus.scenarios.nodes.base, focus.scenarios.nodes.choices["workload"])
+        if generator is not None and "://" not in workers:
+            unusable = find_unusable(generator.space.base, generator.space.workloads)
             session.state.tried.left_out_workloads = unusable
             for line in describe(unusable):
                 progress.log(line)
@@ -167,7 +159,7 @@ def hunt(
         took_s = time.monotonic() - began
         # Workers take a while to close. A signal meanwhile must not cost the result.
         click.get_current_context().with_resource(interruptible()).gentle = True
-        if focus is not None:
+        if generator is not None:
             for line in _retry_failed_cleanups():
                 progress.log(f"leftover  {line}")
     repeat = shlex.join(["capsize", *sys.argv[1:]])
@@ -188,34 +180,25 @@ def _short_name(system: str, core: str | None, *, simulated: bool) -> str:
     return system.rpartition(":")[2].lower()
 
 
-def _real(
-    config: RunConfig, given: Mapping[str, Any], store: Path, log: Callable[[str], object]
-) -> tuple[Testbed, str]:
+def _generator(config: RunConfig, log: Callable[[str], object]) -> TestGenerator:
+    """Prepare the system, and return what generates its tests."""
     system = make(config.system, config.options)
-    backend, _ = backend_for_run(replace(config, backend=backend_for(system, config.backend)), "hunt")
+    backend, why = backend_for_run(replace(config, backend=backend_for(system, config.backend)), "hunt")
     prepare_system(system, backend)  # which faults are possible may depend on the built server
     if (upgraded := make_upgraded(config, system)) is not None:
         with blaming_then():
             prepare_system(upgraded, backend)
-    testbed, why = real_nodes(config, given, store)
-    for reason in testbed.left_out:
+    space = Space.of(config, backend)
+    for reason in space.left_out:
         log(left_out_line(reason))
-    return testbed, why
-
-
-def _focus(nodes: RealNodes, *, has_default_faults: bool) -> Focus:
-    if not has_default_faults:
-        return Focus(ScenarioRuns(nodes))
-    base = nodes.base
-    name = backend_for(make(base.system, base.options), base.backend)
-    backend, _ = backend_for_run(replace(base, backend=name), "hunt")
-    return Focus(ScenarioRuns.by_default(nodes, backend), list_outages(nodes, backend))
+    log(backend_line(why))
+    return TestGenerator(space, backend)
 
 
 def _simulator(
     core: str | None, config: RunConfig, given: Mapping[str, Any], log: Callable[[str], object]
-) -> tuple[Testbed, str]:
-    """Return the simulator as the testbed, with the user's core or the reference Raft, and why.
+) -> SimulatedCore:
+    """Return the simulator with the user's core or the reference Raft.
 
     Raises UsageError for options that it does not know, or generates itself.
     """
@@ -241,7 +224,8 @@ def _simulator(
     )
     if testbed.depends_on_ids:
         log(f"note      {DEPENDS_ON_IDS}")
-    return testbed, f"{SIMULATOR}: {'asked for' if core is None else 'needed for --core'}"
+    log(backend_line(f"{SIMULATOR}: {'asked for' if core is None else 'needed for --core'}"))
+    return testbed
 
 
 def _clean_up_crashed_runs(folder: Path) -> None:
@@ -271,12 +255,10 @@ def as_text(hunt: Hunt, ended: str, took_s: float, repeat: str, *, over: bool = 
     word = ("NOTHING", "FOUND", "UNKNOWN")[hunt.exit_code]
     lines = [f"{word:<8} {hunt.status()} · ended after {timedelta(seconds=round(took_s))}: {ended}"]
     for finding in hunt.confirmed:
-        reproducer = finding.finding.reproducer
-        schedule = reproducer.schedule if isinstance(reproducer, RealReproducer) else reproducer.trial.schedule
-        steps = count(len(schedule.steps), "fault")  # those of a loop count once
+        steps = count(len(finding.finding.reproducer.schedule.steps), "fault")  # those of a loop count once
         if finding.open:
             steps += " · not fully minimized"
-        lines.append(f"  {finding.name}  {finding.status} · seen in {count(finding.runs, 'run')} · {steps}")
+        lines.append(f"  {finding.name}  {finding.status} · seen in {count(finding.runs, 'test')} · {steps}")
         if finding.sentence:
             lines.append(f"      {finding.sentence}")
         lines += [f"      {line}" for line in _preemptions_of(finding)]
@@ -291,7 +273,7 @@ def as_text(hunt: Hunt, ended: str, took_s: float, repeat: str, *, over: bool = 
                 lines.append(f"      {finding.sentence}")
             lines.append(f"      repeat  {hunt.triage.command(finding)}")
     if hunt.state.open_stall:
-        lines.append(f"  note    a stall is unconfirmed, in the run {hunt.state.open_stall}")
+        lines.append(f"  note    a stall is unconfirmed, in the test {hunt.state.open_stall}")
     for label, text in hunt.state.tried.summary():
         if label in ("note", "covered", "points") or not hunt.confirmed:
             lines += textwrap.wrap(text, 120, initial_indent=f"  {label:<8}", subsequent_indent=" " * 10)
@@ -301,19 +283,19 @@ def as_text(hunt: Hunt, ended: str, took_s: float, repeat: str, *, over: bool = 
 
 
 def _preemptions_of(finding: HuntFinding) -> list[str]:
-    """Return where goroutines are preempted in the finding's smallest run."""
-    if not any(isinstance(step.fault, Preempt) for step in finding.best.trial.schedule.steps):
+    """Return where goroutines are preempted in the finding's smallest test."""
+    if not any(isinstance(step.fault, Preempt) for step in finding.finding.reproducer.schedule.steps):
         return []
     diagnosis = StoredRun.read(finding.run(finding.best)).verdict.added_diagnosis
     return [f"{line.label}: {line.text}" for line in diagnosis if line.kind == PREEMPTED]
 
 
 def note_on_unknown_runs(hunt: Hunt) -> str | None:
-    """Return how many runs proved nothing, with the reason of the last one; None if there were none."""
+    """Return how many tests proved nothing, with the reason of the last one; None if there were none."""
     number = hunt.state.verdicts["unknown"]
     if not number:
         return None
-    note = f"{number:,} of {count(hunt.runs, 'run')} proved nothing"
+    note = f"{number:,} of {count(hunt.runs, 'test')} proved nothing"
     return f"{note}; the last one: {hunt.state.why_unknown}" if hunt.state.why_unknown else note
 
 

@@ -131,7 +131,7 @@ def shrink_and_print(
         session = Shrinking(folder.resolve(), finding, file, store.resolve(), progress.log)
         progress.log(f"shrink    {finding.anomaly}; the best result so far is always in {files.shown(file.path)}")
         session.shrink(seconds, workers, accept=accept)
-        files.write_text(folder / SHRUNK_SCHEDULE, session.finding.reproducer.trial.schedule.to_text())
+        files.write_text(folder / SHRUNK_SCHEDULE, session.finding.reproducer.unrolled.to_text())
         write_up(session.finding, session.evidence)
         if as_json:
             data = _as_data(session, finding, time.monotonic() - began_s)
@@ -213,7 +213,7 @@ def _summary(finding: Finding, original: Finding, path: str) -> dict[str, Any]:
     return {
         "anomaly": finding.anomaly,
         "finding": path,
-        "from_faults": len(original.reproducer.trial.schedule.steps),
+        "from_faults": len(original.reproducer.unrolled.steps),
         "faults": len(steps),
         "time_limit_s": limit_s,
         "came_back": finding.tally.came_back,

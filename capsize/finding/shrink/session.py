@@ -20,11 +20,12 @@ from capsize.finding.shrink.tries import Try, TryLog
 from capsize.finding.sources import finding_of_run
 from capsize.finding.time_limit import time_limit
 from capsize.history import store
+from capsize.history.suite_record import Result
 from capsize.run.interrupts import EndedEarly, Interruption
 from capsize.run.origin.provenance import commit
 from capsize.suite.loop import play
+from capsize.suite.playing import Played, PlayTest
 from capsize.suite.testbeds.simulated import close_drivers
-from capsize.suite.trial import TrialResult
 from capsize.suite.workers import Workers
 from capsize.text.formatting import count
 from capsize.text.progress_lines import warning
@@ -83,9 +84,7 @@ class Shrinking:
         log = TryLog(self.run / tries.FILE, about=about)
         if log.tries:
             self.log(f"continue  after {count(len(log.tries), 'earlier try', 'earlier tries')}")
-        fixed, original = reproducer.split()
-        testbed, runs = fixed.testbed(self._runs, RUNS), self._runs / RUNS
-        real = RealSearch(self.finding, self.run, original, testbed, runs, log, accept=accept)
+        real = RealSearch(self.finding, self.run, PlayTest(self._runs), RUNS, log, accept=accept)
         self.save(real)
         with time_limit(seconds, workers) as interruption:
             play(_Tries(self, real, seconds, time.monotonic() + seconds, interruption), workers, interruption)
@@ -113,7 +112,7 @@ class Shrinking:
 
     def _shrink_simulated(self, reproducer: SimulatedReproducer, seconds: float, workers: Workers) -> None:
         close_drivers()
-        testbed = reproducer.testbed(self.root, TRIES)
+        testbed = reproducer.testbed()
         search = SimulatedSearch(testbed, self.finding, self.out, self.log)
         self.has_reproduced = search.resume()
         if self.has_reproduced:
@@ -122,6 +121,7 @@ class Shrinking:
             self.ended_by = interruption.by or None
         self.finding = search.saved
         if self.has_reproduced and not self.kept_earlier:
+            assert isinstance(self.finding.reproducer, SimulatedReproducer)
             trial, self.evidence = self.finding.reproducer.trial, self._runs
             testbed.keep(trial, self.evidence, testbed.command(trial, self.evidence))
 
@@ -139,10 +139,12 @@ class _Tries:
     def next_job(self, running: Sequence[TryJob]) -> TryJob | None:
         return self.real.next_job(self.end_s - time.monotonic(), self.seconds, running)
 
-    def finish(self, job: TryJob, future: Future[TrialResult]) -> None:
+    def finish(self, job: TryJob, future: Future[Played]) -> None:
         if self.interruption.by:  # counting only the failures among the runs that were cut would raise the rate
             return
-        session, planned, outcome = self.session, job.planned, self.real.outcome_of(future.result())
+        if (result := future.result()).result == Result.LEFT:
+            raise EndedEarly(f"{result.reason}; run the same command to continue")
+        session, planned, outcome = self.session, job.planned, self.real.outcome_of(job, result)
         session.new_tries += 1
         if self.real.search.record(planned, outcome):
             session.log(warning("the tested program has changed, so the earlier tries no longer count"))

@@ -34,6 +34,7 @@ class SimulatedSearch:
     def resume(self) -> bool:
         """Take the smallest known trial that still shows the anomaly. Return False if none does."""
         now, earlier, anomaly = self._testbed.fingerprint(), self.saved, self._finding.anomaly
+        assert isinstance(earlier.reproducer, SimulatedReproducer)
         for trial in (earlier.reproducer.trial, *self._reproducer.exact_trials):
             alarms = [name for name in self._testbed.execute(trial).alarms if are_related(anomaly, anomaly_name(name))]
             if alarms:

@@ -154,7 +154,9 @@ def _findings(store: Confined, name: str) -> Iterable[dict[str, Any]]:
             "status": visible(str(data["status"]), 100),
             "runs": int(data["runs"]),
             "open": bool(data["open"]),
-            "faults": len(data.get("faults", best["trial"]["schedule"]["steps"])),
+            "faults": len(
+                data["faults"] if "faults" in data else best.get("trial", data.get("trial"))["schedule"]["steps"]
+            ),
             "evidence": str(best["evidence"]) or folder,
             "issue": store.read(name, FINDINGS, folder, ISSUE).decode("utf-8", "replace"),
         }

@@ -43,13 +43,12 @@ from capsize.simulator.generator import generate_run, settings_from, words_for
 from capsize.simulator.run import Run
 from capsize.simulator.scripts.parser import parse
 from capsize.simulator.scripts.player import Scripted
+from capsize.suite.alarms import anomaly_names
 from capsize.suite.candidate import Candidate
-from capsize.suite.testbeds.alarms import anomaly_names
 from capsize.suite.testbeds.diagnosed import Diagnosed
 from capsize.suite.testbeds.fingerprint import Fingerprint, fingerprint_of
 from capsize.suite.testbeds.scripts import promising
 from capsize.suite.testbeds.simulated_shrinker import Failing, SimulatedShrinker
-from capsize.suite.testbeds.testbed import Testbed
 from capsize.suite.trial import TRIAL, LibraryTrial, Reason, ScriptTrial, Trial, TrialResult
 
 CHECKED_SEEDS = (1, 2)
@@ -116,8 +115,8 @@ def show_driver_stderr(command: str) -> Generator[None]:
 
 
 @dataclass(frozen=True, slots=True)
-class SimulatedCore(Testbed):
-    """A `Testbed` for the core that `core` starts."""
+class SimulatedCore:
+    """Generates, simulates and checks the trials of the core that `core` starts. It is sent to workers."""
 
     core: str
     hello: About
@@ -216,7 +215,7 @@ class SimulatedCore(Testbed):
         proved = [result for result in results if result.valid != "unknown"]
         shown = next((result for result in results if result.alarms), (proved or results)[0])
         seconds = sum(result.seconds for result in results)
-        return replace(shown, batch=batch.name, seconds=seconds, situations=())
+        return replace(shown, seconds=seconds, situations=())
 
     @uncollected(leaves_cycles=True)
     def execute_all(self, trials: Sequence[Trial]) -> list[TrialResult]:

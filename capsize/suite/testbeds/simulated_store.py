@@ -14,7 +14,7 @@ from capsize.history import store, versions
 from capsize.nemesis.schedule import Schedule
 from capsize.report.stored_run import FINDING
 from capsize.run.origin.provenance import origin
-from capsize.suite.testbeds.alarms import anomaly_names
+from capsize.suite.alarms import anomaly_names
 
 
 def keep(

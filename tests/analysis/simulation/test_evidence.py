@@ -13,7 +13,7 @@ from capsize.cli import invoke
 from capsize.errors import StoreError
 from capsize.history.verdict import Verdict
 from capsize.simulator.scripts.parser import named_script
-from capsize.suite.testbeds.alarms import anomaly_names
+from capsize.suite.alarms import anomaly_names
 from capsize.suite.testbeds.scripts import plain_trials
 from capsize.suite.testbeds.simulated import close, simulated_testbed
 from capsize.suite.trial import Trial

@@ -28,8 +28,8 @@ def test_a_hunt_without_findings_ends_with_the_command_that_repeats_it(
     monkeypatch.setattr(sys, "argv", ["capsize", *words])
     assert invoke(words) == 0
     first, *_, last = capsys.readouterr().out.splitlines()
-    assert first.startswith("NOTHING  1 run · 0 findings · ")
-    assert first.endswith("all runs done")
+    assert first.startswith("NOTHING  1 test · 0 findings · ")
+    assert first.endswith("all tests done")
     assert last == f"  repeat  {shlex.join(['capsize', *words])}"
 
 
@@ -108,7 +108,7 @@ def test_a_hunt_in_a_described_system_and_its_runs_share_a_folder_under_that_sys
         names.append(config.name)
         raise UsageError("enough")
 
-    monkeypatch.setattr("capsize.cli.commands.hunt._real", testbed)
+    monkeypatch.setattr("capsize.cli.commands.hunt._generator", testbed)
     assert invoke(["hunt", "--system", str(described), "--store", str(tmp_path / "store")]) == 254
     assert names == ["hunt-my-raft"]
 

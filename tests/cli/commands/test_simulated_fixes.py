@@ -130,9 +130,9 @@ def hunt_with(source, seconds=600, runs=6):
 
 
 def test_a_continued_hunt_finds_a_bug_that_has_only_moved_to_other_seeds(path):
-    seed = hunt_with(BROKEN).findings[0].best.trial.seed
+    seed = hunt_with(BROKEN).findings[0].simulated.seed
     (finding,) = hunt_with(broken_except_with(seed)).confirmed
-    assert finding.best.trial.seed != seed
+    assert finding.simulated.seed != seed
 
 
 def test_a_continued_hunt_is_unknown_until_fresh_seeds_confirm_the_fix(path):
@@ -146,7 +146,7 @@ def test_a_hunt_measures_the_rate_of_its_simulated_finding(path):
     hunt = hunt_with(BROKEN, runs=50)  # it measures between its groups of runs
     finding = read_finding(hunt.findings[0].folder)
     assert finding.tally.came_back >= 8
-    assert finding.reproducer.unshrunk.name == hunt.findings[0].first.trial.name
+    assert finding.reproducer.unshrunk.name == finding.origin != finding.reproducer.trial.name
 
 
 def test_fresh_runs_of_a_script_differ_in_their_timing_or_their_fault():

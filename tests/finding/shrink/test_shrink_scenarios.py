@@ -7,6 +7,7 @@ import pytest
 from nemesis_lines import line
 from scenario_lines import history_of, in_order, numbered, request, scenario
 from stand_in_bug import original, run_search
+from stored_result import result_in
 
 from capsize.finding.confirmation import weigh
 from capsize.finding.outcome import Outcome, Strike, observe
@@ -22,7 +23,6 @@ from capsize.nemesis.faults.process import Kill
 from capsize.nemesis.scenario import SCENARIOS
 from capsize.nemesis.schedule import Schedule, Step
 from capsize.run.plan.scenarios import scenario_step
-from capsize.suite.trial import Trial, TrialResult
 
 NAMES = ("no-fault", "restart", "second-term", "lost-tail")
 KILL = Step(1.0, 1.0, "kill", 0, Kill("one"), queue="faults")
@@ -71,8 +71,8 @@ def test_a_scenario_that_was_not_reached_counts_only_in_a_failure(tmp_path, has_
     (tmp_path / store.VERDICT).write_text(json.dumps(verdict.to_json()))
     (tmp_path / store.RUN).write_text("{}")
     names = tuple(each.name for each in anomalies)
-    result = TrialResult(Trial(1, {}, SCHEDULE), not has_failed, names, evidence=tmp_path.name)
-    outcome = observe("stale-read", result, tmp_path.parent)
+    result = result_in(tmp_path, not has_failed, names)
+    outcome = observe("stale-read", result, SCHEDULE)
     assert (outcome.scenarios, tuple(strike.name for strike in outcome.strikes)) == (suspects, struck)
 
 
@@ -122,7 +122,7 @@ def test_a_scenario_gets_more_rounds_and_all_nodes_before_the_whole_run_is_repea
 @pytest.mark.parametrize(("in_round", "rounds"), [(0, 3), (3, 8)])
 def test_a_finding_plays_twice_the_rounds_of_its_latest_failure_however_slow_the_machine_is(in_round, rounds):
     finding, _ = shrunk(bug_in("second-term", in_round=in_round))
-    steps = finding.reproducer.trial.schedule.steps
+    steps = finding.reproducer.unrolled.steps
     assert [(step.nth, step.optional) for step in steps] == [(nth, False) for nth in range(rounds)]
     assert finding.run_s == 3 * rounds + 4
 
@@ -171,8 +171,8 @@ def test_a_replay_counts_only_if_its_scenario_has_crashed_where_the_failures_did
         written(tmp_path, lines)
         (tmp_path / store.VERDICT).write_text(json.dumps(Verdict("run", {Axis.SAFETY: Finding(True)}).to_json()))
         (tmp_path / store.RUN).write_text("{}")
-        result = TrialResult(Trial(1, {}, SCHEDULE), True, (), evidence=tmp_path.name)
-        return weigh(observe("stale-read", result, tmp_path.parent), stored).doubt
+        result = result_in(tmp_path, True)
+        return weigh(observe("stale-read", result, SCHEDULE), stored).doubt
 
     assert f"no node crashed {guilty}" in doubt([first], [first, guilty])
     assert doubt([first, guilty], [first, guilty, "after create c"]) is None
@@ -188,8 +188,8 @@ def clean_run(folder, *parts, valid=True, missing=""):
     written(folder, *parts)
     (folder / store.VERDICT).write_text(json.dumps(Verdict("run", {Axis.SAFETY: Finding(True)}).to_json()))
     (folder / store.RUN).write_text("{}")
-    result = TrialResult(Trial(1, {}, SCHEDULE), valid, (), evidence=folder.name, missing=missing)
-    return observe("stale-read", result, folder.parent)
+    result = result_in(folder, valid, reason=missing)
+    return observe("stale-read", result, SCHEDULE)
 
 
 def test_a_replay_counts_only_if_its_scenario_had_the_faults_that_it_had_in_the_failures(tmp_path):
@@ -230,8 +230,8 @@ def failure_with(folder, proof, *parts):
     anomaly = Anomaly("stale-read", ("4 is old.",), tuple(history_of(proof)), key=7)
     (folder / store.VERDICT).write_text(json.dumps(Verdict("run", {Axis.SAFETY: Finding(False)}, (anomaly,)).to_json()))
     (folder / store.RUN).write_text("{}")
-    result = TrialResult(Trial(1, {}, SCHEDULE), False, ("stale-read",), evidence=folder.name)
-    return observe("stale-read", result, folder.parent)
+    result = result_in(folder, False, ["stale-read"])
+    return observe("stale-read", result, SCHEDULE)
 
 
 @pytest.mark.parametrize(("at_s", "is_needed"), [(9, False), (11, True), (13, False)])

@@ -10,6 +10,7 @@ from unittest.mock import Mock
 import pytest
 from fake_cluster import World
 from retry import expect_verdict
+from stored_result import result_in
 
 from capsize.analysis.analyze import check_stored_run
 from capsize.checker.checker import safety_verdict
@@ -29,7 +30,6 @@ from capsize.run.monitors import early_stop
 from capsize.run.monitors.early_stop import EarlyStop
 from capsize.run.phases import load_phase
 from capsize.run.phases.ending import Ending
-from capsize.suite.trial import Trial, TrialResult
 from tests.run.test_runner import execute
 
 
@@ -133,8 +133,8 @@ def test_another_failure_spoils_a_try_only_if_it_ends_the_run(tmp_path, stops):
     finished = execute(tmp_path, world, faults=(), time_limit_s=60.0 if stops else 2.0, stop_at_anomaly=stops)
     for axis in () if stops else (Axis.LIVENESS, Axis.COVERAGE, Axis.HARNESS):
         expect_verdict(finished.verdict.axes[axis].valid, True, finished.verdict.axes)
-    result = TrialResult(Trial(7, {}, Schedule((), 7)), False, ("lost-write",), evidence=finished.folder.name)
-    doubt = observe("node-stalled", result, finished.folder.parent).doubt
+    result = result_in(finished.folder, False, ["lost-write"])
+    doubt = observe("node-stalled", result, Schedule((), 7)).doubt
     assert doubt is not None if stops else doubt != "it showed lost-write"
 
 

@@ -1,10 +1,10 @@
 """capsize chooses skips, and wall-clock faults that are new for a server, only where a test expects them."""
 
 from dataclasses import replace
-from pathlib import Path
 
 import pytest
 from fake_cluster import World, cluster_of
+from generated_tests import swarm
 
 from capsize.cluster.backends.backend import CAPABILITIES
 from capsize.cluster.systems.etcd import Etcd
@@ -13,7 +13,7 @@ from capsize.config import RunConfig
 from capsize.errors import Refused
 from capsize.run.plan.planner import explain_left_out, plan_for_backend, plan_for_running_servers, plan_run
 from capsize.run.plan.setup import Setup, Traits
-from capsize.suite.testbeds.real_nodes import RealNodes
+from capsize.suite.generator.space import Space
 from capsize.workloads.register import Registers
 
 
@@ -130,13 +130,13 @@ def test_what_needs_libfaketime_is_refused_for_go(faults, lacks, why):
         planned("etcd", faults=faults, lacks=lacks)
 
 
-def test_a_hunt_leaves_faults_of_time_out_of_the_trials_whose_workload_may_not_get_them():
-    def steps(system, workload, left_out=("some faults",)):
-        base = RunConfig(seed=1, system=system, backend="local", faults=("skip-time", "clock-jump", "kill"))
-        nodes = RealNodes(replace(base, workload=workload), {}, Path(), left_out)
-        return [step for seed in range(8) for step in nodes.generate(seed).schedule.steps]
+def test_a_hunt_leaves_faults_of_time_out_of_the_tests_whose_workload_may_not_get_them():
+    def steps(system, workload, are_named=False):
+        faults = ("skip-time", "clock-jump", "kill")
+        base = RunConfig(seed=1, system=system, backend="local", faults=faults if are_named else ("default",))
+        return [step for test in swarm(Space(base, faults, (workload,)), 8) for step in test.schedule.steps]
 
     assert {step.kind for step in steps("nats", "register")} == {"skip-time", "clock-jump", "kill"}
     assert {step.kind for step in steps("nats", "queue")} == {"kill"}
-    assert {step.kind for step in steps("nats", "queue", left_out=())} == {"skip-time", "clock-jump", "kill"}
+    assert {step.kind for step in steps("nats", "queue", are_named=True)} == {"skip-time", "clock-jump", "kill"}
     assert {step.fault.if_preloaded for step in steps(mine(MyRaft), "register") if step.kind != "kill"} == {True}

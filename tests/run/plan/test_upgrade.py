@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 from fake_cluster import FakeBackend, World
 from fake_releases import ADAPTER
+from generated_tests import swarm
 
 from capsize.cli.invocation import invoke
 from capsize.config import DEFAULT, RunConfig
@@ -13,7 +14,7 @@ from capsize.errors import Refused, UsageError
 from capsize.nemesis.schedule import Schedule, parse
 from capsize.run.plan.planner import list_default_faults, plan_for_backend, plan_run, prepare_systems
 from capsize.suite.campaign import matrix
-from capsize.suite.testbeds.real_nodes import CHOICES, RealNodes
+from capsize.suite.generator.space import Space
 
 BACKEND: Any = FakeBackend(World(3))
 
@@ -113,50 +114,53 @@ def test_a_campaign_gives_each_system_its_own_upgrade() -> None:
 
 
 @pytest.mark.slow
-def test_hunts_put_other_faults_before_and_after_the_upgrade(tmp_path: Path) -> None:
+def test_hunts_put_other_faults_before_and_after_the_upgrade() -> None:
     faults, _ = list_default_faults(plan_run(config()), BACKEND)
     assert {"upgrade", "downgrade"} <= {*faults}
     assert "upgrade" not in "".join(map(str, list_default_faults(plan_run(config(then={})), BACKEND)))
-    testbed = RealNodes(config(faults=("kill", "upgrade", "downgrade")), {"nodes": CHOICES["nodes"]}, tmp_path)
     seen: set[str] = set()
-    for trial in map(testbed.generate, range(30)):
-        order = rollout(trial.schedule)
-        assert "downgrade" in order or len(order) == trial.options["nodes"]
-        times = [step.at_s for step in trial.schedule.steps if step.queue]
-        kills = [step.at_s for step in trial.schedule.steps if step.kind == "kill"]
+    for test in hunted(config(faults=("kill", "upgrade", "downgrade")), 30):
+        order = rollout(test.schedule)
+        assert "downgrade" in order or len(order) == test.config.nodes
+        times = [step.at_s for step in test.schedule.steps if step.queue]
+        kills = [step.at_s for step in test.schedule.steps if step.kind == "kill"]
         seen |= {"before" if at < min(times) else "after" if at > max(times) else "mixed" for at in kills} | {*order}
     assert seen == {"before", "mixed", "after", "upgrade", "downgrade"}
 
 
-def staged_hunt(folder: Path, choices: dict[str, Any], **settings: Any) -> list[Any]:
-    """Return those of 24 trials whose upgrade has changes of the cluster in its queue."""
+def hunted(base: RunConfig, number: int) -> list[Any]:
+    return swarm(Space(base, base.faults, (base.workload,), (3, 5)), number)
+
+
+def staged_hunt(**settings: Any) -> list[Any]:
+    """Return those of 24 tests whose upgrade has changes of the cluster in its queue."""
     faults = ("kill", "upgrade", "recover-quorum", "wipe-rejoin", "snapshot")
-    testbed = RealNodes(config(system="raft", then={"disk_format": "2"}, faults=faults, **settings), choices, folder)
-    return [trial for trial in map(testbed.generate, range(24)) if {*rollout(trial.schedule)} != {"upgrade"}]
+    base = config(system="raft", then={"disk_format": "2"}, faults=faults, **settings)
+    return [test for test in hunted(base, 24) if {*rollout(test.schedule)} != {"upgrade"}]
 
 
 @pytest.mark.slow
-def test_most_trials_of_a_hunt_change_the_cluster_before_the_upgrade_and_after_it(tmp_path: Path) -> None:
-    trials = staged_hunt(tmp_path, {"nodes": (3, 5), "time_limit_s": (8.0,)})
-    assert 12 < len(trials) < 24
+def test_most_tests_of_a_hunt_change_the_cluster_before_the_upgrade_and_after_it() -> None:
+    tests = staged_hunt()
+    assert 12 < len(tests) < 24
     before, after, beside = set(), set(), set()
-    for trial in trials:
-        order, nodes = rollout(trial.schedule), trial.options["nodes"]
+    for test in tests:
+        order, nodes = rollout(test.schedule), test.config.nodes
         first = order.index("upgrade")
         assert (order[first : first + nodes], order.count("upgrade")) == (["upgrade"] * nodes, nodes)
         assert 0 < first < len(order) - nodes
-        assert all(step.at_s < trial.options["time_limit_s"] for step in trial.schedule.steps)
-        assert parse(trial.schedule.to_text(), where="schedule") == trial.schedule
+        assert all(step.at_s < test.config.time_limit_s for step in test.schedule.steps)
+        assert parse(test.schedule.to_text(), where="schedule") == test.schedule
         before.update(order[:first])
         after.update(order[first + nodes :])
-        beside.update(step.kind for step in trial.schedule.steps if not step.queue)
+        beside.update(step.kind for step in test.schedule.steps if not step.queue)
     assert before == after == {"recover-quorum", "wipe-rejoin", "snapshot"}
     assert beside == {"kill", "snapshot"}  # a change of members beside the queue would hold it up
 
 
 @pytest.mark.slow
-def test_stages_keep_the_users_time_limit(tmp_path: Path) -> None:
-    assert staged_hunt(tmp_path, {}, time_limit_s=8.0) == []
-    trials = staged_hunt(tmp_path, {}, time_limit_s=60.0)
-    assert trials
-    assert not any("time_limit_s" in trial.options for trial in trials)
+def test_stages_keep_the_users_time_limit() -> None:
+    assert staged_hunt(time_limit_s=8.0) == []
+    tests = staged_hunt(time_limit_s=60.0)
+    assert tests
+    assert {test.config.time_limit_s for test in tests} == {60.0}

@@ -1,4 +1,4 @@
-"""The situations that a run on real nodes was in, read from its history."""
+"""The situations that a test on real nodes was in, read from its history."""
 
 import json
 import re
@@ -12,11 +12,11 @@ from capsize.history.cluster.timeline import STEP_OF_SCENARIO, Leader, RecordedF
 
 NEW_LEADER_S = 1.0
 MAX_ERRORS = 20
-"""Different errors of clients that count as situations, of one run."""
+"""Different errors of clients that count as situations, of one test."""
 
 
 def situations(history: Path) -> tuple[CoveragePoint, ...]:
-    """Return a run's situations, each once, in the order of their first occurrence.
+    """Return a test's situations, each once, in the order of their first occurrence.
 
     kill of the leader while one node leads        fault × state of the cluster: `capsize serve` shows them as a matrix
     after halves clients waited 0.5 to 2 s         how long the fault kept clients from an answer

@@ -2,24 +2,27 @@
 
 import json
 from dataclasses import replace
+from itertools import islice
 from pathlib import Path
 
 import pytest
+from generated_tests import space_of, swarm
 
 from capsize.api.run_config import run_config
+from capsize.cluster.backends.choose import backend_for_run
 from capsize.cluster.backends.local import LocalBackend
-from capsize.cluster.loading.find import installed_systems
-from capsize.config import RunConfig
+from capsize.cluster.loading.find import load
+from capsize.config import RunConfig, SchedulePattern
 from capsize.errors import Refused, UsageError
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 from capsize.hunt.session import Hunt
+from capsize.hunt.situations import situations
 from capsize.hunt.supply import Limits, run_hunt
-from capsize.run.plan.planner import plan_for_backend, plan_run
-from capsize.run.plan.requirements import explain_unfair
+from capsize.run.plan.planner import plan_run
+from capsize.suite.alarms import anomaly_names, why_unknown
 from capsize.suite.campaign import matrix
-from capsize.suite.testbeds.alarms import anomaly_names, why_unknown
-from capsize.suite.testbeds.coverage_points import situations
-from capsize.suite.testbeds.real_nodes import real_nodes
+from capsize.suite.generator.space import Space
+from capsize.suite.generator.turns import TestGenerator
 
 
 def fault(at_s: float, phase: str, kind: str = "kill", number: int = 1, **more: object) -> dict[str, object]:
@@ -76,62 +79,33 @@ def test_a_run_that_proved_nothing_says_what_it_lacked() -> None:
 
 
 @pytest.mark.slow
-def test_what_was_asked_for_is_kept_and_the_rest_is_drawn(tmp_path: Path) -> None:
-    base = RunConfig(
-        seed=1, faults=("kill", "halves", "time-rate", "clock-jump"), nodes=3, backend="local", name="hunt"
-    )
-    testbed, _ = real_nodes(base, {"nodes": 3}, tmp_path)
-    trials = [testbed.generate(seed) for seed in range(60)]
-    assert trials == [testbed.generate(seed) for seed in range(60)]
-    assert all("nodes" not in trial.options for trial in trials)
-    assert len({trial.options["workload"] for trial in trials}) > 5
-    assert len({len(trial.schedule.steps) for trial in trials}) > 3
-    for trial in trials:
-        kinds = {step.kind for step in trial.schedule.steps}
-        assert kinds <= set(testbed.base.faults)
+def test_what_was_asked_for_is_kept_and_the_rest_varies() -> None:
+    space = space_of(faults=("kill", "halves", "time-rate", "clock-jump"), nodes=3)
+    tests = swarm(space, 40)
+    assert tests == swarm(space, 40)
+    assert {test.config.nodes for test in tests} == {3}
+    assert len({test.config.workload for test in tests}) > 5
+    assert len({len(test.schedule.steps) for test in tests}) > 3
+    for test in tests:
+        kinds = {step.kind for step in test.schedule.steps}
+        assert kinds <= set(space.faults)
         assert not {"time-rate", "clock-jump"} <= kinds
-    unhurt, _ = real_nodes(replace(base, faults=()), {}, tmp_path)
-    assert unhurt.generate(1).schedule.steps == ()
+    assert swarm(space_of(faults=()), 1)[0].schedule.steps == ()
 
 
-def test_settings_of_the_system_are_drawn_where_none_are_asked_for(tmp_path: Path) -> None:
-    base = RunConfig(
-        seed=1, system="openbao", options={"trailing_logs": "70"}, workload="register,kv", faults=("kill",),
-        backend="local",
-    )  # fmt: skip
-    testbed, _ = real_nodes(base, {"workload": base.workload}, tmp_path)
-    runs = [testbed.config(testbed.generate(seed), tmp_path) for seed in range(40)]
-    assert all(run.options["trailing_logs"] == "70" for run in runs)
-    stores = {(run.workload, run.options.get("store")) for run in runs}  # users know no `put`
+def test_settings_of_the_system_are_drawn_where_none_are_asked_for() -> None:
+    space = space_of("openbao", options={"trailing_logs": "70"}, workload="register,kv", faults=("kill",))
+    configs = [test.config for test in swarm(space, 40)]
+    assert all(config.options["trailing_logs"] == "70" for config in configs)
+    stores = {(config.workload, config.options.get("store")) for config in configs}  # users know no `put`
     assert stores == {("register", None), ("register", "users"), ("kv", None)}
 
 
 @pytest.mark.slow
-def test_nobody_is_asked_for_what_its_clients_lack(tmp_path: Path) -> None:
-    def workloads(system: str) -> set[str]:
-        testbed, _ = real_nodes(RunConfig(seed=1, system=system, faults=("kill",), backend="local"), {}, tmp_path)
-        return set(testbed.choices["workload"])
-
-    assert "txn-append" in workloads("raft")
-    assert "txn-append" not in workloads("nats")
-    assert workloads("rabbitmq") == {"queue"}
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("system", sorted(installed_systems()))
-def test_a_hunt_draws_nothing_that_a_run_refuses(system: str, tmp_path: Path) -> None:
-    options = {"bin": "echo"} if system == "maelstrom" else {}
-    testbed, _ = real_nodes(RunConfig(seed=1, system=system, backend="local", options=options), {}, tmp_path)
-    assert testbed.faults
-    backend = LocalBackend("test-hunt-and-run")
-    path = tmp_path / "schedule.json"
-    for seed in range(12):
-        trial = testbed.generate(seed)
-        path.write_text(trial.schedule.to_text())
-        made = plan_run(testbed.config(trial, path))  # refuses what is impossible
-        plan_for_backend(made, backend)
-        assert made.schedule == trial.schedule
-        assert not [step for step in trial.schedule.steps if explain_unfair(step.fault, made.system)]
+def test_nobody_is_asked_for_what_its_clients_lack() -> None:
+    assert "txn-append" in space_of("raft", faults=("kill",)).workloads
+    assert "txn-append" not in space_of("nats", faults=("kill",)).workloads
+    assert space_of("rabbitmq", faults=("kill",)).workloads == ("queue",)
 
 
 IN_MEMORY = {"maelstrom": {"bin": "echo"}, "pysyncobj": {"journal": "off"}}
@@ -139,35 +113,37 @@ IN_MEMORY = {"maelstrom": {"bin": "echo"}, "pysyncobj": {"journal": "off"}}
 
 @pytest.mark.slow
 @pytest.mark.parametrize("system", IN_MEMORY)
-def test_a_system_that_keeps_its_state_in_memory_is_not_started_anew_unless_that_is_named(
-    system: str, tmp_path: Path
-) -> None:
-    base = RunConfig(seed=1, system=system, backend="local", options=IN_MEMORY[system])
-    testbed, _ = real_nodes(base, {}, tmp_path)
-    steps = [step for seed in range(40) for step in testbed.generate(seed).schedule.steps]
+def test_a_system_that_keeps_its_state_in_memory_is_not_started_anew_unless_that_is_named(system: str) -> None:
+    space = space_of(system, options=IN_MEMORY[system])
+    steps = [step for test in swarm(space, 40) for step in test.schedule.steps]
     assert steps
     assert not [step.kind for step in steps if "restarts" in (step.fault.does or ())]
-    (why,) = [line for line in testbed.left_out if line.startswith("kill, ")]
+    (why,) = [line for line in space.left_out if line.startswith("kill, ")]
     assert "in memory" in why
-    run = plan_for_backend(plan_run(base), LocalBackend("test-hunt-and-run"))
-    assert not [step.kind for step in run.schedule.steps if "restarts" in (step.fault.does or ())]
-    assert "in memory" in next(iter(run.left_out.values()))
-    named, _ = real_nodes(replace(base, faults=("kill",)), {"faults": "kill"}, tmp_path)
-    assert {step.kind for seed in range(9) for step in named.generate(seed).schedule.steps} == {"kill"}
+    named = space_of(system, options=IN_MEMORY[system], faults=("kill",))
+    assert {step.kind for test in swarm(named, 9) for step in test.schedule.steps} == {"kill"}
 
 
 @pytest.mark.slow
-def test_a_maelstrom_program_is_asked_only_for_the_workload_that_is_named_and_suffers_only_what_maelstrom_does(
-    tmp_path: Path,
-) -> None:
-    base = RunConfig(seed=1, system="maelstrom", backend="local", options={"bin": "echo"})
-    testbed, _ = real_nodes(base, {}, tmp_path)
-    assert testbed.choices["workload"] == ("register",)
-    named, _ = real_nodes(replace(base, workload="g-set,lin-kv"), {"workload": "g-set,lin-kv"}, tmp_path)
-    assert named.choices["workload"] == ("g-set", "lin-kv")
-    steps = [step for seed in range(120) for step in testbed.generate(seed).schedule.steps]
+def test_a_maelstrom_program_is_asked_only_for_the_workload_that_is_named_and_suffers_only_what_maelstrom_does():
+    space = space_of("maelstrom")
+    assert space.workloads == ("register",)
+    assert space_of("maelstrom", workload="g-set,lin-kv").workloads == ("g-set", "lin-kv")
+    steps = [step for test in swarm(space, 120) for step in test.schedule.steps]
     assert {"partition", "loss", "messages", "pause-process"} <= {step.kind for step in steps}
     assert not [step for step in steps if getattr(step.fault, "duplicate", 0) or "clock" in step.fault.needs]
+
+
+@pytest.mark.slow
+def test_a_longer_run_keeps_to_its_workload_its_quorum_and_the_adapters_list_of_faults(monkeypatch) -> None:
+    monkeypatch.setattr(load("raft"), "default_faults", [("partition",)])
+    config = RunConfig(seed=1, backend="local", pattern=SchedulePattern(mix="storm", quorum="keep"))
+    backend = LocalBackend("test-generator")
+    tests = list(islice(TestGenerator(Space.of_run(config, backend), backend).tests(1), 16))
+    steps = [step for test in tests if test.name.startswith("random") for step in test.schedule.steps]
+    assert {test.config.workload for test in tests} == {"register"}
+    assert {step.quorum for step in steps} == {"keep"}
+    assert not [step.kind for step in steps if "restarts" in (step.fault.does or ())]
 
 
 @pytest.fixture
@@ -193,27 +169,24 @@ def test_a_cluster_of_containers_has_as_many_nodes_as_there_are_containers(conta
 
 @pytest.mark.slow
 @pytest.mark.docker
-def test_a_hunt_on_containers_draws_no_other_number_of_nodes(containers: RunConfig, tmp_path: Path) -> None:
-    testbed, _ = real_nodes(containers, {}, tmp_path)
-    assert "nodes" not in testbed.choices
-    assert testbed.config(testbed.generate(1), tmp_path / "schedule.json").nodes == 4
+def test_a_hunt_on_containers_draws_no_other_number_of_nodes(containers: RunConfig) -> None:
+    assert Space.of(containers, backend_for_run(containers, "test-generator")[0]).sizes == (4,)
 
 
-def test_a_system_with_failpoints_of_its_own_is_not_struck_at_others(tmp_path: Path) -> None:
-    testbed, _ = real_nodes(RunConfig(seed=1, system="pysyncobj", backend="local"), {}, tmp_path)
-    assert "kill-leader" in testbed.faults
-    assert "crash-before-reply" not in testbed.faults
+def test_a_system_with_failpoints_of_its_own_is_not_struck_at_others() -> None:
+    faults = space_of("pysyncobj").faults
+    assert "kill-leader" in faults
+    assert "crash-before-reply" not in faults
 
 
-def test_what_cannot_be_had_is_refused_before_anything_starts(tmp_path: Path) -> None:
+def test_what_cannot_be_had_is_refused_before_anything_starts() -> None:
     with pytest.raises(UsageError, match="did you mean 'vote"):
-        real_nodes(RunConfig(seed=1, options={"mutant": "vote.twic"}, backend="local"), {}, tmp_path)
-    asked = RunConfig(seed=1, system="etcd", faults=("kill", "crash-before-reply"), backend="local", nodes=3)
+        space_of(options={"mutant": "vote.twic"})
     with pytest.raises(Refused, match="crash-before-reply needs"):
-        real_nodes(asked, {}, tmp_path)
+        space_of("etcd", faults=("kill", "crash-before-reply"), nodes=3)
 
 
-NODE = Path(__file__).resolve().parents[1] / "fakes" / "maelstrom_node.py"
+NODE = Path(__file__).resolve().parents[2] / "fakes" / "maelstrom_node.py"
 
 
 @pytest.mark.slow
@@ -250,7 +223,7 @@ def hunted(program: str, workload: str, root: Path) -> Hunt:
     base = run_config(
         system="raft", program=program, options=(), seed=1, nodes=None, backend="local", name="hunt", **asked
     )
-    testbed, _ = real_nodes(base, asked, root)
-    made = Hunt(root / "hunt", testbed, seed=1, asked={})
+    backend = LocalBackend("test-generator")
+    made = Hunt(root / "hunt", None, seed=1, asked={}, generator=TestGenerator(Space.of(base, backend), backend))
     run_hunt(made, Limits(600, runs=3))
     return made

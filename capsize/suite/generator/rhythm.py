@@ -1,4 +1,4 @@
-"""Schedules the few kinds of faults of a hunt's trial (`fault_runs.py`) as often as its cluster can take them."""
+"""Schedules the few kinds of faults of a test (`fault_tests.py`) as often as its cluster can take them."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
@@ -13,7 +13,7 @@ from capsize.run.plan.recipe import Recipe
 from capsize.seed import stream
 
 MIN_ELECTIONS = 5
-"""A run should last for this many of the system's longest elections."""
+"""A test should last for this many of the system's longest elections."""
 MAX_NEEDED_S = 60.0
 OUTAGE_S = 10.0
 REQUEST_INTERVALS_S = (0.5, 1.5, 4.0)
@@ -22,7 +22,7 @@ QUIET_START_S = 0.5
 
 @dataclass(frozen=True, slots=True)
 class Rhythm:
-    """How the faults of a run follow each other."""
+    """How the faults of a test follow each other."""
 
     linger_s: str
     """From-to: how long a fault goes on after a majority serves again. In a long one, its nodes fall far behind."""
@@ -31,7 +31,7 @@ class Rhythm:
     gap_s: float = 0.0
     """How long the cluster serves between two faults. With a gap, even a slow system sets the pace itself."""
     calm_s: float = 0.0
-    """How long the main queue waits at the start; at most half of the run."""
+    """How long the main queue waits at the start; at most half of the test."""
 
 
 RHYTHMS = (
@@ -50,7 +50,7 @@ def time_needed_s(kinds: Sequence[type[Fault]], system: System) -> float:
 
 
 def focused_recipe(config: RunConfig, system: System, kinds: Sequence[type[Fault]], rhythm: Rhythm) -> Recipe:
-    """Return the recipe for these kinds. Only the first fault must land: later runs repeat kinds that did not."""
+    """Return the recipe for these kinds. Only the first fault must land: later tests repeat kinds that did not."""
     limit_s = config.time_limit_s
     short = [kind for kind in kinds if not kind.is_outage]
     recipe = Recipe(

@@ -3,81 +3,83 @@
 import json
 from dataclasses import replace
 from functools import cache
-from pathlib import Path
 
 import pytest
+from generated_tests import generator_of
 
 from capsize.analysis.scenario_results import Outcome, ScenarioResult, Unplayed
 from capsize.cluster.backends.local import LocalBackend
-from capsize.config import RunConfig
-from capsize.hunt.deck import Slot
-from capsize.hunt.focus import Focus
-from capsize.hunt.generated_plays import MAX_FUTILE_PLAYS
-from capsize.hunt.scenario_runs import ScenarioRuns
-from capsize.hunt.tried import Tried
 from capsize.nemesis.part_coverage import MAX_TRIES
 from capsize.nemesis.parts import Combination
 from capsize.nemesis.scenario import Scenario, built_in_scenario
 from capsize.run.plan.planner import explain_unplayable, plan_run
-from capsize.suite.testbeds.real_nodes import real_nodes
-from capsize.suite.trial import Trial
+from capsize.suite.generator.deck import Slot
+from capsize.suite.generator.generated_plays import MAX_FUTILE_PLAYS
+from capsize.suite.generator.scenario_tests import ScenarioTests
+from capsize.suite.generator.tried import Tried
+from capsize.suite.generator.turns import TestGenerator
+from capsize.suite.test import Test
 
 pytestmark = pytest.mark.slow
 NAME = "follower/killed/commands/few/plain/leads"
 
 
 @cache
-def runs_of(workload: str = "kv", **given: object) -> ScenarioRuns:
-    config = RunConfig(seed=1, backend="local", workload=workload, **given)
-    nodes, _ = real_nodes(config, {"workload": workload, **given}, Path())
-    return ScenarioRuns.by_default(nodes, LocalBackend("test-scenario-runs"))
+def generator(workload: str = "kv", **given: object) -> TestGenerator:
+    return generator_of(workload=workload, **given)
 
 
-def names_of(trial: Trial) -> list[str]:
-    return [step.kind for step in trial.schedule.steps]
+def scenarios_of(workload: str = "kv", **given: object) -> ScenarioTests:
+    return generator(workload, **given).scenarios
+
+
+def names_of(test: Test) -> list[str]:
+    return [step.kind for step in test.schedule.steps]
 
 
 def after(*results: ScenarioResult) -> Tried:
     """Return what a hunt knows after one run for each result, and an interruption."""
     tried = Tried()
     for result in results:
-        tried.generated.add_run([result])
+        tried.generated.add_test([result])
     tried = Tried.from_json(json.loads(json.dumps(tried.to_json())))
-    tried.generated.limit_to(runs_of().possible(tried))
+    tried.generated.limit_to(scenarios_of().possible(tried))
     return tried
 
 
 def test_the_possible_scenarios_are_those_that_the_planner_allows_one_by_one() -> None:
-    runs = runs_of(nodes=3, skip_faults="pause-process,lagging-follower")
-    plan, backend = plan_run(replace(runs.nodes.base, faults=("default",))), LocalBackend("test-scenario-runs")
+    runs = scenarios_of(nodes=3, skip_faults="pause-process,lagging-follower")
+    plan, backend = plan_run(replace(runs.space.base, faults=("default",))), LocalBackend("test-scenario-runs")
     skipped = built_in_scenario("lagging-follower").parts
-    for parts in sorted(runs_of().generated["kv"] - {skipped})[::47]:
+    for parts in sorted(scenarios_of().generated["kv"] - {skipped})[::47]:
         assert (parts in runs.generated["kv"]) == (not explain_unplayable(parts.name, plan, backend)), parts
-    assert skipped in runs_of().generated["kv"] - runs.generated["kv"]
+    assert skipped in scenarios_of().generated["kv"] - runs.generated["kv"]
     assert not {"paused", "members", "large", "rare"} & {value for parts in runs.generated["kv"] for value in parts}
 
 
 def test_runs_side_by_side_play_different_scenarios_that_suit_their_clusters() -> None:
-    runs, tried, running = runs_of("kv,large"), Tried(), []
+    runs, tried, running = scenarios_of("kv,large"), Tried(), []
     for number in range(6):
-        running.append(runs.play_generated(Slot(1, number, 7), tried, running))
-    names = [name for trial in running for name in names_of(trial)]
+        running.append(runs.generated_test(Slot("generated", number, 7), tried, running))
+    names = [name for test in running for name in names_of(test)]
     assert len(set(names)) == len(names)
     assert {"large", "members"} <= {value for name in names for value in Combination.parse(name)}
-    for trial in running:
-        for parts in map(Combination.parse, names_of(trial)):
-            assert parts.suits(trial.options["nodes"])
-            assert parts.size != "large" or trial.options["workload"] == "large"
-    assert not set(names_of(running[0])) & set(names_of(runs.play_generated(Slot(1, 0, 7), tried, running[:1])))
+    for test in running:
+        for parts in map(Combination.parse, names_of(test)):
+            assert parts.suits(test.config.nodes)
+            assert parts.size != "large" or test.config.workload == "large"
+    assert not set(names_of(running[0])) & set(
+        names_of(runs.generated_test(Slot("generated", 0, 7), tried, running[:1]))
+    )
 
 
 @pytest.mark.parametrize(("hint", "snapshot_every"), [("is_hidden", "10000"), ("wants_snapshots", "10")])
 def test_a_missed_scenario_comes_again_on_a_new_cluster_with_other_options(hint: str, snapshot_every: str) -> None:
     missed = ScenarioResult(NAME, Outcome.MISSED, **{hint: True})
     for number in (1, 3, 5):
-        trial = runs_of().play_generated(Slot(1, number, 7), after(missed), ())
-        assert names_of(trial)[0] == NAME
-        assert trial.options.get("options", {}).get("snapshot_every", "10000") == snapshot_every
+        test = scenarios_of().generated_test(Slot("generated", number, 7), after(missed), ())
+        assert names_of(test)[0] == NAME
+        assert test.config.options.get("snapshot_every", "10000") == snapshot_every
     assert not after(*[missed] * MAX_TRIES).generated.repeats(())
 
 
@@ -86,7 +88,7 @@ def test_a_scenario_that_missed_for_another_reason_comes_again_once_all_its_valu
     others = ("follower/cut/commands/few/plain/leads", "leader/killed/commands/few/plain/leads")
     reached = [ScenarioResult(name, Outcome.PASSED, is_reached=True) for name in others]
     assert not after(missed, reached[0]).generated.repeats(())
-    assert NAME in names_of(runs_of().play_generated(Slot(1, 0, 7), after(missed, *reached), ()))
+    assert NAME in names_of(scenarios_of().generated_test(Slot("generated", 0, 7), after(missed, *reached), ()))
 
 
 @pytest.mark.parametrize(
@@ -105,8 +107,8 @@ def test_only_a_reached_scenario_covers_and_one_that_was_not_played_stays_open(r
 
 
 def test_a_hunt_turns_to_faults_if_all_generated_scenarios_are_missed() -> None:
-    focus, missed = Focus(runs_of()), [ScenarioResult(NAME, Outcome.MISSED)] * MAX_FUTILE_PLAYS
+    focus, missed = generator(), [ScenarioResult(NAME, Outcome.MISSED)] * MAX_FUTILE_PLAYS
     for results, plays_scenarios in ((missed[1:], True), (missed, False)):
-        steps = focus.choose(1, 0, 7, after(*results)).schedule.steps
+        steps = focus.test(7, 0, after(*results)).schedule.steps
         assert any(isinstance(step.fault, Scenario) for step in steps) == plays_scenarios
     assert "never reached: follower, killed" in after(*missed).generated.summary()

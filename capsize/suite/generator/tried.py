@@ -1,4 +1,4 @@
-"""What the runs of a hunt have tried, and which faults and workloads do not work with their system."""
+"""What the tests of a hunt have tried, and which faults and workloads do not work with their system."""
 
 from collections import Counter
 from collections.abc import Mapping
@@ -15,33 +15,33 @@ from capsize.history.cluster.timeline import SCENARIO
 from capsize.history.health_figures import HealthFigures
 from capsize.history.json_object import JsonObject
 from capsize.history.records import Record
-from capsize.hunt.generated_plays import GeneratedPlays
 from capsize.nemesis.families import family_of
 from capsize.nemesis.parts import is_generated_name
 from capsize.nemesis.scenario import SCENARIOS, built_in_scenario
+from capsize.suite.generator.generated_plays import GeneratedPlays
 from capsize.suite.workload_check import WORKLOAD_REMEDY
 from capsize.text.formatting import count
 
 MAX_MISSES = 5
 """A fault that never landed in this many tries is left out."""
 MAX_UNHEALED_RUNS = 2
-"""So is a fault that was never healed, and has spoiled this many runs."""
+"""So is a fault that was never healed, and has spoiled this many tests."""
 MAX_FUTILE_RUNS = 2
-"""So is a workload, if each of its first runs had a kind of operation that failed `MIN_FAILURES` times, and always."""
+"""So is a workload, if each of its first tests had a kind of operation that failed `MIN_FAILURES` times, and always."""
 MIN_FAILURES = 20
 FAULT_REMEDY = "`capsize doctor` checks the adapter's hooks; default_faults.without skips a fault"
 
 
 @dataclass(slots=True)
 class Tried(Record):
-    """Counts over all runs on real nodes."""
+    """Counts over all tests on real nodes."""
 
     landed: Counter[str] = field(default_factory=Counter[str])
     missed: Counter[str] = field(default_factory=Counter[str])
     """Faults by name."""
     runs: Counter[str] = field(default_factory=Counter[str])
     futile_runs: Counter[str] = field(default_factory=Counter[str])
-    """Runs by workload."""
+    """Tests by workload."""
     unknown_runs: int = 0
     operations: int = 0
     left_out_faults: dict[str, str] = field(default_factory=dict[str, str])
@@ -50,18 +50,17 @@ class Tried(Record):
     healed: set[str] = field(default_factory=set[str])
     """The faults whose heal has worked at least once."""
     unhealed_runs: Counter[str] = field(default_factory=Counter[str])
-    """By fault, the runs in which its heal failed."""
+    """By fault, the tests in which its heal failed."""
     crash_points: KnownPoints = field(default_factory=KnownPoints, kw_only=True)
     generated: GeneratedPlays = field(default_factory=GeneratedPlays, kw_only=True)
 
     def add(self, run: Path, workload: str) -> list[str]:
-        """Count a stored run; return a sentence for each thing that is left out from now on. Raises StoreError."""
+        """Count a stored test; return a sentence for each thing that is left out from now on. Raises StoreError."""
         verdict = JsonObject.of(store.read_json(run / store.VERDICT))
         health = HealthFigures.of(verdict.child("figures"))
-        self.unknown_runs += verdict.get("valid") == "unknown"
         self.operations += health.operations or 0
         checklist = verdict.child("figures").child(scenario_results.FIGURE).children("results")
-        self.generated.add_run(map(scenario_results.ScenarioResult.from_json, checklist))
+        self.generated.add_test(map(scenario_results.ScenarioResult.from_json, checklist))
         return [*self._add_workload(workload, health.outcomes), *self.add_faults(run)]
 
     def _add_workload(self, workload: str, outcomes: Mapping[str, Any]) -> list[str]:
@@ -80,7 +79,7 @@ class Tried(Record):
         return [f"{workload}: {self.left_out_workloads[workload]}"]
 
     def add_faults(self, run: Path) -> list[str]:
-        """Count only the faults of a stored run; return a sentence for each that turns out not to work."""
+        """Count only the faults of a stored test; return a sentence for each that turns out not to work."""
         reasons: dict[str, str] = {}
         timeline = read_timeline(run / store.HISTORY)
         faults = [fault for fault in timeline.faults.values() if fault.step is None and fault.within is None]
@@ -93,7 +92,7 @@ class Tried(Record):
         self.healed.update(fault.name for fault in faults if fault.landed and fault.healed)
         self.unhealed_runs.update({fault.name for fault in faults if fault.healed is False})
         never_healed = {
-            name: f"its heal failed every time, in {runs} runs; {FAULT_REMEDY}"
+            name: f"its heal failed every time, in {runs} tests; {FAULT_REMEDY}"
             for name, runs in self.unhealed_runs.items()
             if runs >= MAX_UNHEALED_RUNS and name not in self.healed
         }
@@ -122,7 +121,7 @@ class Tried(Record):
         families = Counter[str]()
         for name, landed in self.landed.items():
             families["scenarios" if built_in_scenario(name) else family_of(name) or name] += landed
-        rows = [("load", f"{count(self.operations, 'operation')}; runs: {_list_counts(self.runs)}")]
+        rows = [("load", f"{count(self.operations, 'operation')}; tests: {_list_counts(self.runs)}")]
         if families:
             kinds = count(len(self.landed), "kind")
             rows.append(("faults", f"{families.total():,} landed, of {kinds}: {_list_counts(families)}"))

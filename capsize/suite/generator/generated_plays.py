@@ -79,7 +79,7 @@ class GeneratedPlays:
             self.possible = possible
             self._subsets = {size: possible_subsets(possible, size) for size in self._subsets}
 
-    def add_run(self, results: Iterable[ScenarioResult]) -> None:
+    def add_test(self, results: Iterable[ScenarioResult]) -> None:
         """Count the checklist of one cluster. What it had no time for, or left after a failure, stays open."""
         for index, result in enumerate(each for each in results if each.name is not None):
             kind = built_in_scenario(result.name or "")

@@ -1,9 +1,32 @@
-"""What a verdict means for a hunt, on any testbed: the names of its anomalies, or why it proves nothing."""
+"""What a verdict means for findings: the names of its anomalies, or why it proves nothing."""
 
-from capsize.analysis.ignoring import DID_NOT_RECOVER, finding_name
+from collections.abc import Iterable
+
+from capsize.analysis.ignoring import DID_NOT_RECOVER, finding_name, first_ignored
 from capsize.analysis.simulation.health import NEVER
+from capsize.diagnosis.catalog import anomaly_name
 from capsize.history.health_figures import HealthFigures
 from capsize.history.verdict import Axis, Verdict
+
+
+class Alarms:
+    """What the results of real tests and of simulated trials have in common."""
+
+    __slots__ = ()
+
+    alarms: tuple[str, ...]
+    """What was wrong, each once: names of anomalies, or ids of Raft invariants."""
+    aliases: tuple[str, ...]
+    """All names by which `--ignore` can call the anomalies, such as those of known bugs."""
+
+    @property
+    def names(self) -> tuple[str, ...]:
+        """The names of the anomalies, each once, also where an alarm is the id of an invariant."""
+        return tuple(dict.fromkeys(map(anomaly_name, self.alarms)))
+
+    def first_of(self, names: Iterable[str]) -> str | None:
+        """Return the first of these names of anomalies or known bugs, or ids of invariants, that showed."""
+        return first_ignored(names, (*self.alarms, *self.names, *self.aliases))
 
 
 def anomaly_names(verdict: Verdict) -> tuple[str, ...]:
