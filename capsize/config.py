@@ -99,7 +99,7 @@ def words_of(config: Any, *, without: Collection[str] = ()) -> list[str]:
         flag = flag_of(item.name, item.metadata["option"])
         words.append(flag)
         if isinstance(value, float):
-            words.append(f"{value:g}")
+            words.append(f"{value:.15g}")
         elif value is not True:
             words.append(str(value))
     return words
@@ -488,11 +488,12 @@ class RunConfig:
         """Return the exact command that repeats this run, without the defaults that the user left open.
 
         >>> RunConfig(seed=7, time_limit_s=20, faults=("kill",), options={"fsync": "off"}).command()
-        'capsize run --system raft --workload register --faults kill --opt fsync=off --time-limit 20 --seed 7'
+        'capsize run --system raft --faults kill --opt fsync=off --time-limit 20 --seed 7'
         """
         program = self.options.get("bin", "") if self.system == MAELSTROM else ""
         words = ["capsize", "run", *(["--bin", program] if program else ["--system", self.system])]
-        words += ["--workload", self.workload]
+        if self.schedule or is_given(self, "workload"):  # otherwise a scenario may choose another one
+            words += ["--workload", self.workload]
         words += ["--schedule", self.schedule] if self.schedule else ["--faults", ",".join(self.faults) or "none"]
         for key, value in sorted(self.options.items()):
             if key != "bin" or not program:

@@ -41,10 +41,11 @@ class Machine:
 
         free = [int(psutil.virtual_memory().available)]
         for group in self._groups("memory"):
-            limit = _numbers(group / "memory.max", group / "memory.limit_in_bytes")
+            # Above memory.high, the kernel throttles the group.
+            limits = _numbers(group / "memory.max", group / "memory.high", group / "memory.limit_in_bytes")
             used = _numbers(group / "memory.current", group / "memory.usage_in_bytes")
-            if limit and used:
-                free.append(limit[0] - used[0] + _cached_bytes(group / "memory.stat"))
+            if limits and used:
+                free.append(min(limits) - used[0] + _cached_bytes(group / "memory.stat"))
         return max(0, min(free))
 
     def _groups(self, controller: str) -> list[Path]:

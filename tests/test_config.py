@@ -17,7 +17,7 @@ def test_hosts_are_stored_and_repeated() -> None:
     config = RunConfig(seed=7, backend="ssh", nodes=3, ssh=HOSTS)
     assert RunConfig.from_json(config.to_json()) == config
     assert config.command() == (
-        "capsize run --system raft --workload register --faults default --nodes 3 "
+        "capsize run --system raft --faults default --nodes 3 "
         "--backend ssh --nodes-file hosts --user root --port 2222 --key id --known-hosts known --any-host-key --sudo "
         "--seed 7"
     )

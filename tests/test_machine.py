@@ -15,6 +15,7 @@ VERSION_2 = {
     "pod/memory.current": "700",
     "pod/memory.stat": "anon 600\ninactive_file 100",
 }
+THROTTLED = VERSION_2 | {"pod/memory.max": "5000", "pod/memory.high": "1000"}
 VERSION_1 = {  # a container sees its own group as the root
     "cpu,cpuacct/cpu.cfs_quota_us": "50000",
     "cpu,cpuacct/cpu.cfs_period_us": "100000",
@@ -26,7 +27,12 @@ VERSION_1 = {  # a container sees its own group as the root
 
 
 @pytest.mark.parametrize(
-    ("groups", "files"), [("0::/pod/job", VERSION_2), ("2:cpu,cpuacct:/docker/a\n1:memory:/docker/a", VERSION_1)]
+    ("groups", "files"),
+    [
+        ("0::/pod/job", VERSION_2),
+        ("0::/pod/job", THROTTLED),
+        ("2:cpu,cpuacct:/docker/a\n1:memory:/docker/a", VERSION_1),
+    ],
 )
 def test_the_limits_of_a_group_or_its_parents_count(tmp_path: Path, groups: str, files: dict[str, str]) -> None:
     in_mount = {f"sys/fs/cgroup/{name}": text for name, text in files.items()}

@@ -8,15 +8,16 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from capsize.api.listener import Listener
 from capsize.errors import CapsizeError
 from capsize.history.output_files import STREAMS, Output, append
 from capsize.text.progress_lines import warning
 
 if TYPE_CHECKING:
-    from capsize.api.listener import Listener
     from capsize.report.ci_result import Result
 
 STEP_SUMMARY = "GITHUB_STEP_SUMMARY"
+UNFINISHED = "capsize was ended before it had a verdict"
 
 
 def wanted(junit: Path | None, summary: Path | None) -> bool:
@@ -24,11 +25,20 @@ def wanted(junit: Path | None, summary: Path | None) -> bool:
     return junit is not None or summary is not None or bool(os.environ.get(STEP_SUMMARY))
 
 
-def refuse_foreign(junit: Path | None, summary: Path | None) -> None:
-    """Raise UsageError if `deliver` would have to replace a file that capsize did not write."""
+def begin(junit: Path | None, summary: Path | None, command: str) -> None:
+    """Turn the files of an earlier command red, so that none stays green if this command never gets to a verdict.
+
+    Raises UsageError if `deliver` would have to replace a file that capsize did not write.
+    """
     Output.JUNIT.refuse_foreign(junit, "--junit")
     if summary is not None and not _is_step_summary(summary):
         Output.SUMMARY.refuse_foreign(summary, "--summary")
+    junit, summary = (path if path is not None and path.is_file() else None for path in (junit, summary))
+    if junit is not None or summary is not None:
+        from capsize.report.ci_result import Result
+
+        cases, title = [Result("capsize", "finish", error=UNFINISHED)], f"capsize {command}"
+        deliver(cases, Listener(), title=title, repeat="", junit=junit, summary=summary, is_final=False)
 
 
 def deliver(

@@ -93,7 +93,7 @@ def replay(
     path, root, junit, listener = Path(path), Path(store), optional_path(junit), listener or Listener()
     system = None if system is None else name_of(system, keyword="system")
     changes = parse_options(pair_list(opt))
-    ci_output.refuse_foreign(junit, None)
+    ci_output.begin(junit, None, "replay")
 
     def repeat(finding: Finding) -> Replay:
         return replay_finding(
@@ -137,6 +137,7 @@ def _replay_each(
     from capsize.finding.replay_output import replay_as_result
     from capsize.finding.time_limit import TIME_LIMIT
     from capsize.report.ci_result import Result as Case
+    from capsize.report.serve.disk_pages import refresh_index
 
     replays: dict[Path, Replay] = {}
     errors: dict[Path, str] = {}
@@ -155,6 +156,7 @@ def _replay_each(
             listener.replayed(path, done, is_only_one=len(paths) == 1)
         if done.ended_by not in (None, TIME_LIMIT):
             break
+    refresh_index(store)
     cases = [replay_as_result(done, store, path) for path, done in replays.items()]
     cases += [Case("findings", str(path), error=f"could not run: {error}") for path, error in errors.items()]
     command = shlex.join(["capsize", *sys.argv[1:]]) if listener.is_command else ""

@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Self
 
 from capsize.api import ci_output
+from capsize.api.ci_output import UNFINISHED
 from capsize.api.listener import Listener
 from capsize.errors import CapsizeError, in_words
 from capsize.history.suite_record import Result, SuiteRecord
@@ -16,8 +17,6 @@ from capsize.run.output.progress_listener import RunProgress
 from capsize.suite.conclusion import FinishedRun, row_of
 from capsize.suite.suite import Entry, Suite
 from capsize.text.progress_lines import ResultLine
-
-UNFINISHED = "capsize was ended before it had a verdict"
 
 
 class RunDelivery:

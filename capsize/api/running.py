@@ -43,6 +43,7 @@ def run(
 
     listener = listener or Listener()
     with called_by(listener):
+        ci_output.begin(optional_path(junit), optional_path(summary), "run")
         config = config_of_options(options)
         if at_least is not None and (not config.has_default_faults or "time_limit_s" in config.given):
             raise UsageError("--for: it adds tests to a whole default run; leave out --faults and --time-limit")
@@ -78,18 +79,20 @@ def run_once(
     """Run `config`, and write the files for CI under `title`. Raises CapsizeError if no test could start."""
     from capsize.api.run_delivery import RunDelivery
     from capsize.run.interrupts import EndedEarly
+    from capsize.suite.last_failed import after_failures
     from capsize.suite.playing import PlayTest
     from capsize.suite.preparation import Preparation
     from capsize.suite.runs import Runs
-    from capsize.suite.selection import Selection, after_last_run
+    from capsize.suite.selection import Selection
     from capsize.suite.suite import Suite
     from capsize.suite.workers import open_workers
 
-    ci_output.refuse_foreign(junit, summary)
     config, selection = replace(config, ignores_anomalies=bool(ignore)), selection or Selection()
     with RunDelivery(listener, title=title, junit=junit, summary=summary) as delivery:
         if last_failed:
-            config, selection = after_last_run(config, selection, store)
+            config, selection = after_failures(config, selection, store)
+        if selection.failed:
+            listener.log(f"failed    {', '.join(selection.failed)} in `{config.command()}`")
         argv = sys.argv if listener.is_command else shlex.split(config.command())
         listing, task = Preparation(listener.log).listing(config), PlayTest(store, tuple(argv), tuple(ignore))
         suite = Suite(listing, task, selection=selection, for_s=for_s)

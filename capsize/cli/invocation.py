@@ -3,6 +3,7 @@
 import errno
 import os
 import sys
+from itertools import pairwise
 from typing import TYPE_CHECKING
 
 from capsize.credentials import note_urls
@@ -43,6 +44,7 @@ def _run(arguments: list[str]) -> int:
     from capsize.cli.commands import command_line
     from capsize.cluster.fetch.command_scope import one_command
 
+    _begin_ci_files(arguments)
     try:  # click's own main() would exit 1 for a broken pipe, and 130 for Ctrl-C
         with one_command(), command_line.make_context("capsize", arguments) as context:
             result = command_line.invoke(context)
@@ -53,6 +55,17 @@ def _run(arguments: list[str]) -> int:
     if sys.stdout is not None:
         sys.stdout.flush()
     return result if isinstance(result, int) else 0
+
+
+def _begin_ci_files(arguments: list[str]) -> None:
+    """Turn earlier files for CI red before the parser runs, because it may refuse the command."""
+    words = [word for argument in arguments for word in argument.split("=", 1)]
+    junit, summary = (dict(pairwise(words)).get(flag) for flag in ("--junit", "--summary"))
+    if (junit or summary) and "--help" not in words and words[0] in ("run", "campaign", "check", "simulate", "replay"):
+        from capsize.api import ci_output
+        from capsize.api.arguments import optional_path
+
+        ci_output.begin(optional_path(junit), optional_path(summary), words[0])
 
 
 def _problem(error: click.UsageError) -> str:

@@ -80,6 +80,7 @@ def as_text(run: FinishedRun) -> str:
         played, row = run.entries[0].played, record.tests[0]
         notes = wrapped("  rule    ", row.rule or "") if row.anomaly is not None else []
         notes += wrapped("  ignored ", str(played.ignored or ""))
+        notes += [line for text in row.other_tries for line in note_lines(text)]
         if record.exit_code == 0 and retest_of_earlier_failure(run.config, run.folder) is not None:
             notes += note_lines("this seed gave INVALID before with the same faults, and one valid run can be luck")
         return _screen(replace(run.decides, verdict=run.verdict), notes, record.repeat, record.next)

@@ -216,6 +216,8 @@ def read_json(path: Path, *, name: str | None = None) -> dict[str, Any]:
         raise StoreError(f"{path}: {describe(error)}") from None
     except ValueError as error:
         raise StoreError(f"{path}: not JSON: {error}") from error
+    except RecursionError:
+        raise StoreError(f"{path}: its JSON is nested too deeply") from None
     if not isinstance(data, dict):
         raise StoreError(f"{path}: expected a JSON object")
     check_version(data, str(path), name=name)

@@ -1,6 +1,7 @@
 """The record of a run: `suites/<time>-s<seed>.json` in the store. The terminal, JUnit and the pages all show it."""
 
 from collections import Counter
+from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field
 from enum import StrEnum
 from pathlib import Path
@@ -49,6 +50,8 @@ class ResultRow:
     """The rule of Raft that it tests, in one sentence."""
     seed: int | None = None
     repeat: str | None = None
+    other_tries: tuple[str, ...] = ()
+    """The result and the reason of each try that does not count."""
 
     @classmethod
     def from_json(cls, row: JsonObject) -> ResultRow:
@@ -83,6 +86,8 @@ class SuiteRecord:
     notes: tuple[str, ...] = ()
     next: str | None = None
     """The command to run next."""
+    config: Mapping[str, Any] = field(default_factory=dict[str, Any])
+    """The settings that the user gave, for --last-failed."""
 
     @property
     def counts(self) -> dict[Result, int]:

@@ -43,6 +43,7 @@ def _case_of_test(
         row.name if label is None else f"{label}: {row.name}",
         seconds=row.seconds,
         repeat=row.repeat or "",
+        other_tries=row.other_tries,
         folder=str(folder or ""),
         report=str(folder / store.REPORT) if folder is not None and (folder / store.REPORT).is_file() else "",
     )

@@ -34,6 +34,8 @@ class Result:
     anomaly: str | None = None
     rule: str | None = None
     """The rule of Raft that a failed test is for."""
+    other_tries: Sequence[str] = ()
+    """The result and the reason of each try of a test that does not count."""
     tests: Sequence[Result] = ()
     """The result of each test of a run."""
 

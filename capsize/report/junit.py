@@ -50,7 +50,8 @@ def junit_xml(results: Sequence[Result], *, name: str) -> str:
             body.text = "\n".join([*result.reasons(), *repeat])
         if result.word in ("ignored", "skipped"):
             SubElement(case, "skipped", {"message": result.headline}).text = "\n".join(result.reasons())
-        if result.report:
-            SubElement(case, "system-out").text = visible(f"report {result.report}", 4000)
+        output = [*result.other_tries, *([f"report {result.report}"] if result.report else [])]
+        if output:
+            SubElement(case, "system-out").text = "\n".join(visible(line, 4000) for line in output)
     indent(root)
     return '<?xml version="1.0" encoding="UTF-8"?>\n' + tostring(root, encoding="unicode") + "\n"

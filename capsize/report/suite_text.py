@@ -24,7 +24,11 @@ MAX_LISTED = 100
 def totals(record: SuiteRecord) -> str:
     """Return how many tests have each result: "18 tests: 2 failed, 15 passed, 1 missed"."""
     parts = [f"{number} {result}" for result, number in record.counts.items()]
-    return f"{count(len(record.tests), 'test')}: {', '.join(parts)}"
+    tests = count(len(record.tests), "test")
+    played = sum(row.result not in (Result.SKIPPED, Result.LEFT) for row in record.tests)
+    if record.valid is True and 2 * played < len(record.tests):
+        tests = f"only {played} of {tests}"
+    return f"{tests}: {', '.join(parts)}"
 
 
 def verdict_word(record: SuiteRecord) -> str:
@@ -64,6 +68,7 @@ def suite_lines(record: SuiteRecord, root: Path) -> list[str]:
             unplayed.setdefault((row.result, visible(row.reason or "", MAX_REASON)), []).append(row.name)
         elif len(record.tests) <= MAX_LISTED or row.result in (Result.FAILED, Result.IGNORED, Result.UNKNOWN):
             lines += row_lines(row)
+            lines += [line for text in row.other_tries for line in wrapped(" " * 10, visible(text, MAX_REASON))]
     for (result, reason), names in unplayed.items():
         lines += wrapped(f"  {result:<8}", ": ".join(filter(None, [", ".join(names), reason])))
     for rows in record.failures().values():

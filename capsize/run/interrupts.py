@@ -107,7 +107,9 @@ def watching() -> Generator[Interruption]:
 @contextmanager
 def interruptible() -> Generator[Interruption]:
     """Handle the ending signals in this block. In other threads than the main one, use `innermost`."""
-    caught = ENDING_SIGNALS if threading.current_thread() is threading.main_thread() else ()
+    caught = list(ENDING_SIGNALS) if threading.current_thread() is threading.main_thread() else []
+    if caught and signal.getsignal(signal.SIGHUP) == signal.SIG_IGN:  # under `nohup`
+        caught.remove(signal.SIGHUP)
     with watching() as interruption:
         before = {number: signal.signal(number, interruption.on_signal) for number in caught}
         try:

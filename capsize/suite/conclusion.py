@@ -1,11 +1,12 @@
 """From the results of a run's tests to its record and its verdict."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
 from capsize.analysis.scenario_results import FIGURE, Outcome, ScenarioResult, Unplayed, combine, figure_of
 from capsize.config import RunConfig
+from capsize.history.json_object import JsonObject
 from capsize.history.suite_record import Result, ResultRow, SuiteRecord
 from capsize.history.verdict import Axis, Finding, Verdict, most_severe, most_severe_code
 from capsize.nemesis.rules import rule_of
@@ -14,11 +15,12 @@ from capsize.report.suite_text import notes_of
 from capsize.report.text import operations_of
 from capsize.run.plan.setup import LastCheck
 from capsize.run.runner import Finished
+from capsize.suite.listing import RANDOM
 from capsize.suite.next_step import next_step
 from capsize.suite.suite import Entry, Suite
 
 CHECKER = "suite"
-DONE = (Result.PASSED, Result.PLAYED, Result.IGNORED)
+PASSES = (Result.PASSED, Result.IGNORED)
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,8 +93,8 @@ def row_of(entry: Entry, suite: Suite) -> ResultRow:
         test.name,
         played.result,
         played.reason,
-        round(entry.seconds, 1),
-        entry.tries,
+        round(sum(each.played.seconds for each in entry.tries), 1),
+        len(entry.tries),
         None if finished is None else "/".join(finished.folder.parts[-2:]),
         0 if finished is None else operations_of(finished.verdict),
         played.anomaly,
@@ -100,7 +102,18 @@ def row_of(entry: Entry, suite: Suite) -> ResultRow:
         None if rule is None else rule.says,
         test.config.seed,
         (test.setup.repeat or suite.command(test.config)) if entry.tries else None,
+        tuple(_other_tries(entry)),
     )
+
+
+def _other_tries(entry: Entry) -> Iterator[str]:
+    for number, ended in enumerate(entry.tries, start=1):
+        played = ended.played
+        is_counted = played is entry.played or (
+            played.finished is not None and played.finished is entry.played.finished
+        )
+        if not is_counted:
+            yield ": ".join(filter(None, [f"try {number} {played.result}", played.anomaly, played.reason]))
 
 
 def final_record(suite: Suite) -> SuiteRecord:
@@ -111,7 +124,10 @@ def final_record(suite: Suite) -> SuiteRecord:
     ended = [(entry.test, entry.played.finished.verdict) for entry in entries if entry.played.finished is not None]
     verdicts = [verdict for _, verdict in ended]
     timed = [verdict for test, verdict in ended if LastCheck.DEADLINES in test.setup.last_checks]
-    record = replace(record_so_far(suite), exit_code=code, because=because, notes=notes_of(verdicts, timed))
+    notes = notes_of(verdicts, timed)
+    if suite.stand_in is not None and suite.stand_in.name in suite.entries:
+        notes = (f"no test of shard {suite.selection.shard} applies, so it played {suite.stand_in.name}", *notes)
+    record = replace(record_so_far(suite), exit_code=code, because=because, notes=notes)
     return replace(record, checked=checked(*verdicts) if record.valid is True else "", next=next_step(suite, record))
 
 
@@ -125,9 +141,37 @@ def _doubts(suite: Suite) -> tuple[str, ...]:
         return (f"{results.count(Result.LEFT)} of {len(results)} tests had no turn: {suite.ended_by}",)
     if any(entry.played.exit_code for entry in suite.entries.values()):
         return ()
-    if not any(result in DONE for result in results):
+    passes = PASSES if suite.stand_in is None else (*PASSES, Result.PLAYED)  # a shard may have only such tests
+    if not any(result in passes for result in results):
         return ("no test passed",)
-    return (f"{missed} of the {tried} tests that apply were missed",) if 2 * missed > tried else ()
+    if 2 * missed > tried:
+        return (f"{missed} of the {tried} tests that apply were missed",)
+    return tuple(_unmet_wishes(suite))
+
+
+def _unmet_wishes(suite: Suite) -> Iterator[str]:
+    """Yield what the user has asked for, and what did not happen."""
+    selection = suite.selection
+    for name, tests in suite.named.items():
+        played = [suite.entries[test].played for test in tests]
+        # A cluster may show that the server has no such state. Other skips are for the user to remove.
+        if all(each.result == Result.MISSED or each.finished is None for each in played):
+            yield f"{name} was asked for, but {played[0].result}: {played[0].reason}"
+    if selection.still_failed:
+        names = ", ".join(selection.still_failed)
+        yield f"{names} failed with other settings or another seed; run --last-failed again"
+    if suite.for_s is not None and suite.seconds < suite.for_s:
+        why = suite.ended_by or "no further test applies"
+        yield f"only {suite.seconds:.0f} of the {suite.for_s:.0f} s of --for were tested: {why}"
+    is_due = RANDOM in suite.entries or not (selection.failed or selection.shard)
+    if suite.config.then and is_due and not any(map(_has_upgraded, suite.entries.values())):
+        advice = f"; add -k {RANDOM}" if selection.patterns and RANDOM not in suite.entries else ""
+        yield f"--then was given, but no test upgraded a node{advice}"
+
+
+def _has_upgraded(entry: Entry) -> bool:
+    figures = JsonObject.of(entry.played.finished and entry.played.finished.verdict.figures)
+    return any(change.get("landed") for change in figures.child("upgrade").children("changes"))
 
 
 def conclude(suite: Suite, record: SuiteRecord, decides: Finished) -> FinishedRun:

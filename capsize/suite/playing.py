@@ -4,11 +4,13 @@ import hashlib
 import shlex
 import time
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
 from capsize.analysis import scenario_results
+from capsize.analysis.analyze import check_stored_run, write_verdict
 from capsize.analysis.ignoring import DID_NOT_RECOVER, Ignored, finding_name, names_of
 from capsize.analysis.scenario_checklist import PROBLEM
 from capsize.analysis.scenario_results import Outcome, ScenarioResult, Unplayed, describe_lack, results_of
@@ -18,7 +20,7 @@ from capsize.config import RunConfig
 from capsize.diagnosis.root_cause import find_root_cause, first_sentence
 from capsize.diagnosis.root_cause.consequences import DISKS
 from capsize.diagnosis.suspect_scenarios import shown_ns
-from capsize.errors import NotReady, Refused, UsageError
+from capsize.errors import CapsizeError, NotReady, Refused, UsageError
 from capsize.history import store
 from capsize.history.cluster.stored_timeline import read_timeline
 from capsize.history.cluster.unused_disks import UNUSED_DISKS
@@ -29,13 +31,16 @@ from capsize.history.verdict import Anomaly, Axis, Validity, Verdict
 from capsize.nemesis.scenario import built_in_scenario
 from capsize.nemesis.schedule import Schedule
 from capsize.run.output.progress_listener import ProgressListener, RunProgress
+from capsize.run.output.results import write_reports
 from capsize.run.plan.planner import ClusterFactory, create_cluster, plan_run
 from capsize.run.runner import Finished, run
 from capsize.suite.alarms import Alarms, anomaly_names, any_succeeded, why_unknown
+from capsize.suite.busy_machine import can_cause_doubts
 from capsize.suite.listing import PlannedTest
 from capsize.suite.workload_check import describe, find_unusable
 from capsize.text.formatting import count
 from capsize.text.progress_lines import SharedLine, WarningLine
+from capsize.workloads.framework import loading
 
 EXCUSED_BY_IGNORE = frozenset({"health", scenario_results.FIGURE})
 """The checkers whose doubts about coverage follow from any bug that ends a scenario."""
@@ -59,6 +64,10 @@ class Played(Alarms):
     ignored: Ignored | None = None
     is_stall: bool = False
     """Whether a busy machine can cause all of its anomalies that are not ignored."""
+    is_excusable: bool = False
+    """Whether a busy machine can cause its unknown result."""
+    is_lost: bool = False
+    """Whether its worker was killed."""
     is_before_faults: bool = False
     """Whether its wrong answers came before its first fault."""
     lines: tuple[str, ...] = ()
@@ -137,6 +146,24 @@ class PlayTest:
         can_stop = plan_run(config).workload.model is not None
         return replace(config, stop_at_anomaly=can_stop and not config.ignores_anomalies)
 
+    def salvage(self, test: PlannedTest, owner: str, problem: str) -> Played:
+        """Return the result of a test whose worker, the process `owner`, was lost: its folder may prove a failure."""
+        for folder in sorted((self.root / test.config.folder_name).glob(f"*-s{test.config.seed}*"), reverse=True):
+            with suppress(CapsizeError):  # the worker may have ended before it had recorded anything
+                facts = store.read_json(folder / store.RUN)
+                if (facts.get("owner"), facts.get("test")) != (owner, test.setup.name):
+                    continue
+                verdict = check_stored_run(
+                    folder, workload=loading.of_run(facts, flag="--workload", name=test.config.workload)
+                )
+                write_verdict(folder, verdict)
+                finished = Finished(test.config, folder, verdict, write_reports(folder, lambda _: None))
+                played = _result_of(test, finished, self.ignore)
+                if verdict.valid is False or (played.result == Result.UNKNOWN and not played.is_excusable):
+                    return replace(played, finished=finished)
+                break
+        return Played(Result.UNKNOWN, problem, 2, is_excusable=True, is_lost=True)
+
 
 def _result_of(test: PlannedTest, finished: Finished, ignore: Sequence[str]) -> Played:
     verdict, scenarios = finished.verdict, results_of(finished.verdict)
@@ -156,7 +183,9 @@ def _result_of(test: PlannedTest, finished: Finished, ignore: Sequence[str]) -> 
         return Played(result, scenarios[0].reason, 0 if test.setup.is_chosen else verdict.exit_code, scenario=scenario)
     if verdict.valid == "unknown":
         reason = next((reason for axis in REASON_AXES for reason, _ in verdict.reasons(axis)), None)
-        return Played(Result.UNKNOWN, reason, verdict.exit_code, scenario=scenario)
+        has_raised = any(each.outcome == Outcome.UNKNOWN for each in scenarios)
+        is_excusable = not has_raised and can_cause_doubts(verdict, finished.folder)
+        return Played(Result.UNKNOWN, reason, verdict.exit_code, scenario=scenario, is_excusable=is_excusable)
     if scenario is None:
         return Played(Result.PASSED, ", ".join(str(each.name) for each in scenarios if each.is_reached) or None)
     if scenario.outcome == Outcome.WITHOUT_EVIDENCE:

@@ -1,95 +1,132 @@
-"""Decides whether a result is believed, or the test gets another try. A busy machine must cause no false alarm."""
+"""The rules for further tries of a test, as pure functions of its tries so far.
 
-from dataclasses import dataclass, replace
-from typing import Any
+A further try excuses only what a busy machine or a neighbouring cluster can cause, and hides nothing else.
 
-from capsize.analysis.scenario_results import Outcome
+    confirmed |= confirmed_by(tries)
+    if (again := further_try(tries, confirmed)) is None:
+        result = result_of(tries, confirmed)
+"""
+
+from collections.abc import Sequence, Set
+from dataclasses import dataclass
+from enum import Enum, auto
+
 from capsize.history.suite_record import Result
-from capsize.suite.listing import LIBRARY, Listing, PlannedTest, seed_for
 from capsize.suite.playing import Played
-from capsize.suite.workers import Task
 
 MAX_TRIES = 3
-NO_SNAPSHOTS = "no-snapshots"
 
 
-@dataclass(slots=True, eq=False)
-class Try:
-    """The job that plays a test once."""
+class Again(Enum):
+    """How a test is played once more."""
 
-    task: Task[PlannedTest, Any]
-    given: PlannedTest
-    number: int = 1
-    is_alone: bool = False
-    """Whether no other job may run beside it."""
+    ALONE = auto()
+    OTHER_SNAPSHOTS = auto()
+    """With another seed, and with the options that its scenario asks for."""
+    OTHER_SEED = auto()
+    """Alone, too."""
+
+
+class Confirmed(Enum):
+    """What a test that ran alone has shown. It spares the other tests of the run their further tries."""
+
+    STALL = auto()
+    FAILURE = auto()
+    NO_SNAPSHOTS = auto()
+    SHARING = auto()
+    """The clusters use the same file or port, so nothing counts against a test that had company."""
+
+
+@dataclass(frozen=True, slots=True)
+class EndedTry:
+    """The result of one try, and how it was played. `again` is None for the first try."""
+
+    played: Played
     had_company: bool = False
-    earlier: Played | None = None
-    """The result that it is to confirm. Of a stall, the first one."""
+    again: Again | None = None
+    has_other_snapshots: bool = False
+    """Whether options exist that give its missed scenario more or fewer snapshots."""
+    foreign: Set[str] = frozenset()
+    """The files and ports that servers used meanwhile, although capsize had not assigned them."""
 
 
-class Retries:
-    """Remembers which stalls and misses a test that ran alone has confirmed. Others of that kind are then believed."""
+def confirmed_by(tries: Sequence[EndedTry]) -> set[Confirmed]:
+    """Return what the last try confirms for the whole run."""
+    last, confirmed = tries[-1], set[Confirmed]()
+    if last.had_company or last.played.result == Result.LEFT:
+        return confirmed
+    if shared_resources(tries):
+        confirmed.add(Confirmed.SHARING)
+    if any(_is_proved(each, confirmed) and each.played.result == Result.FAILED for each in tries):
+        confirmed.add(Confirmed.FAILURE)
+    if last.played.result == Result.FAILED and last.played.is_stall:
+        confirmed.add(Confirmed.STALL)
+    if _wants_snapshots(last) and not last.has_other_snapshots:
+        confirmed.add(Confirmed.NO_SNAPSHOTS)
+    return confirmed
 
-    def __init__(self, listing: Listing) -> None:
-        self._listing = listing
-        self._confirmed: set[str] = set()
-        self.has_proved_stall = False
-        """Whether a stall counts against the run, which is then invalid whatever the other tests show."""
 
-    def is_needless(self, job: Try) -> bool:
-        """Return whether another test has meanwhile confirmed what this try is for."""
-        return job.earlier is not None and job.is_alone and _kind_of(job.earlier) in self._confirmed
+def shared_resources(tries: Sequence[EndedTry]) -> set[str]:
+    """Return what servers used in the last try, which ran alone, and in an earlier one. Random names differ."""
+    if tries[-1].had_company:
+        return set()
+    return {resource for each in tries[:-1] for resource in each.foreign & tries[-1].foreign}
 
-    def after(self, job: Try, played: Played, *, has_time: bool) -> Try | Played:
-        """Return the next try, or the result that counts."""
-        kind, earlier, test = _kind_of(played), job.earlier, job.given
-        may_repeat = job.number < MAX_TRIES and test.name != LIBRARY
-        if played.result == Result.LEFT:
-            return played if earlier is None else self.unconfirmed(earlier)
-        if played.result == Result.FAILED and played.is_stall:
-            if job.had_company and kind not in self._confirmed:
-                return Try(job.task, test, job.number + 1, is_alone=True, earlier=played)
-            self._confirmed.add(str(kind))
-            self.has_proved_stall = True
-        if played.result == Result.FAILED:
-            return played
-        if earlier is not None and earlier.result == Result.FAILED:
-            return replace(job, number=job.number + 1) if may_repeat else self.unconfirmed(earlier)
-        if played.result == Result.UNKNOWN:
-            has_raised = played.scenario is not None and played.scenario.outcome == Outcome.UNKNOWN
-            if job.had_company and may_repeat and not has_raised and not self.has_proved_stall:
-                return Try(job.task, test, job.number + 1, is_alone=True, earlier=played)
-        elif played.result == Result.MISSED and may_repeat and has_time and not test.is_extra:
-            return self._after_miss(job, played)
+
+def further_try(tries: Sequence[EndedTry], confirmed: Set[Confirmed], *, after_miss: bool = True) -> Again | None:
+    """Return how the test is played once more; None if its result is known."""
+    last = tries[-1]
+    if last.played.result == Result.LEFT:
+        return None
+    may_share = Confirmed.SHARING in confirmed or (last.foreign and Confirmed.FAILURE not in confirmed)
+    if may_share and last.had_company and last.played.exit_code:
+        return Again.ALONE
+    if any(_is_proved(each, confirmed) for each in tries):
+        return None
+    if last.played.result == Result.FAILED:
+        return Again.ALONE
+    if len(tries) >= MAX_TRIES:
+        return None
+    if _open_stall(tries, confirmed) is not None:
+        return Again.ALONE
+    if last.played.result == Result.UNKNOWN:
+        is_excused = last.played.is_lost or (last.had_company and Confirmed.STALL not in confirmed)
+        return Again.ALONE if is_excused else None
+    if last.played.result != Result.MISSED or not after_miss:
+        return None
+    if last.has_other_snapshots:
+        return Again.OTHER_SNAPSHOTS
+    is_believed = _wants_snapshots(last) and Confirmed.NO_SNAPSHOTS in confirmed
+    return None if is_believed or last.again in (Again.ALONE, Again.OTHER_SEED) else Again.OTHER_SEED
+
+
+def result_of(tries: Sequence[EndedTry], confirmed: Set[Confirmed]) -> Played:
+    """Return the result that counts if no further try follows. An unconfirmed failure is no failure, and no pass."""
+    if proved := [each.played for each in tries if _is_proved(each, confirmed)]:
+        return next((played for played in reversed(proved) if played.result == Result.FAILED), proved[0])
+    last = next((each for each in reversed(tries) if each.played.result != Result.LEFT), tries[-1])
+    played = (_open_stall(tries, confirmed) or last).played
+    if played.result != Result.FAILED:
         return played
-
-    def _after_miss(self, job: Try, played: Played) -> Try | Played:
-        """Try another seed: with other options if the scenario asks for them, and otherwise alone."""
-        test, scenario = job.given, played.scenario
-        config = replace(test.config, seed=seed_for(test.config.seed, job.number))
-        if scenario is not None and (scenario.is_hidden or scenario.wants_snapshots):
-            options = self._listing.other_snapshots(config, more=scenario.wants_snapshots)
-            if options and job.number == 1:
-                config = replace(config, options={**config.options, **options})
-                return Try(job.task, replace(test, config=config), job.number + 1, earlier=played)
-        if (kind := _kind_of(played)) is not None and not job.had_company:
-            self._confirmed.add(kind)
-        if job.is_alone or kind in self._confirmed:
-            return played
-        once = replace(test, config=config, setup=replace(test.setup, tries=1))  # all other workers wait for it
-        return Try(job.task, once, job.number + 1, is_alone=True, earlier=played)
-
-    def unconfirmed(self, played: Played) -> Played:
-        """Return what counts of a result that no test has confirmed. A stall is then neither a failure nor a pass."""
-        if played.result != Result.FAILED or _kind_of(played) in self._confirmed:
-            return played
-        reason = f"{played.anomaly} showed beside other tests, but no try alone has confirmed it: {played.reason}"
-        return Played(Result.UNKNOWN, reason, 2, played.finished, played.seconds)
+    reason = f"{played.anomaly} showed beside other tests, but no try alone has confirmed it: {played.reason}"
+    return Played(Result.UNKNOWN, reason, 2, played.finished, played.seconds)
 
 
-def _kind_of(played: Played) -> str | None:
-    """Return what a result has in common with those of other tests, if one confirmation serves them all."""
+def _is_proved(ended: EndedTry, confirmed: Set[Confirmed]) -> bool:
+    """Return whether the try stands against a valid run, whatever further tries would show."""
+    played = ended.played
+    if ended.had_company and Confirmed.SHARING in confirmed:
+        return False
     if played.result == Result.FAILED:
-        return "stall" if played.is_stall else None
-    wants_snapshots = played.scenario is not None and played.scenario.wants_snapshots
-    return NO_SNAPSHOTS if played.result == Result.MISSED and wants_snapshots else None
+        return not (played.is_stall and ended.had_company) or Confirmed.STALL in confirmed
+    return played.result == Result.UNKNOWN and not played.is_excusable
+
+
+def _open_stall(tries: Sequence[EndedTry], confirmed: Set[Confirmed]) -> EndedTry | None:
+    stalls = (each for each in tries if each.played.result == Result.FAILED and each.played.is_stall)
+    return None if Confirmed.SHARING in confirmed else next(stalls, None)
+
+
+def _wants_snapshots(ended: EndedTry) -> bool:
+    scenario = ended.played.scenario
+    return ended.played.result == Result.MISSED and scenario is not None and scenario.wants_snapshots

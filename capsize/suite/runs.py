@@ -18,9 +18,9 @@ from capsize.suite.conclusion import FinishedRun, conclude, deciding_entry, fina
 from capsize.suite.loop import play
 from capsize.suite.parallel_note import PARALLEL_NOTE, may_have_shared
 from capsize.suite.playing import Played
-from capsize.suite.retries import Try
-from capsize.suite.suite import Entry, Suite
+from capsize.suite.suite import Entry, Suite, Try
 from capsize.suite.workers import Workers
+from capsize.suite.workers.clusters import ClusterWorkers
 from capsize.text.progress_lines import warning
 
 FIRST_FAILURE = "the first failure"
@@ -63,12 +63,14 @@ class Runs:
         self._owners: dict[Try, Suite] = {}
         self._logged: set[str] = set()
         self._stop: Callable[[], None] = lambda: None
+        self._clusters: ClusterWorkers | None = None
 
     def play(self, workers: Workers) -> Interruption:
         """Play all tests, or until a signal comes."""
         with interruptible() as interruption:
             interruption.gentle = True
             self._stop = lambda: workers.end(FIRST_FAILURE)
+            self._clusters = workers if isinstance(workers, ClusterWorkers) else None
             play(self, workers, interruption)
             for suite in list(self._open):
                 if interruption.by:
@@ -103,7 +105,9 @@ class Runs:
     def finish(self, job: Try, future: Future[Played], /) -> None:
         """Take the result of a try."""
         suite = self._owners.pop(job)
-        played = suite.finish(job, future)
+        played = suite.finish(job, future, self._clusters.foreign_since(job.began_s) if self._clusters else frozenset())
+        if suite.shared and self._clusters is not None:
+            self._clusters.stay_alone(f"all clusters use {min(suite.shared)}")
         is_shared = played.finished is not None and played.result == Result.FAILED and job.had_company
         for line in played.lines:
             self._log_once(line)

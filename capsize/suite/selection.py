@@ -5,12 +5,8 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from fnmatch import fnmatchcase
 from itertools import islice
-from pathlib import Path
 
-from capsize.config import RunConfig
 from capsize.errors import UsageError, no_such
-from capsize.history import store
-from capsize.history.suite_record import Result, SuiteRecord
 from capsize.suite.listing import Listing, PlannedTest
 
 
@@ -22,6 +18,8 @@ class Selection:
     shard: str | None = None
     failed: Mapping[str, int | None] = field(default_factory=dict[str, int | None])
     """For --last-failed: the names of the tests, each with the seed that it gets instead of its usual one."""
+    still_failed: tuple[str, ...] = ()
+    """For --last-failed: the tests that failed with other settings or seeds, and need a further run."""
 
     def words(self) -> list[str]:
         """Return the words of a command for the patterns and the shard."""
@@ -29,7 +27,7 @@ class Selection:
         return words if self.shard is None else [*words, "--shard", self.shard]
 
     def select(self, listing: Listing) -> list[PlannedTest]:
-        """Return the selected tests in their order. Raises UsageError for a pattern that selects nothing."""
+        """Return the selected tests of all shards, in order. Raises UsageError for a pattern that selects nothing."""
         tests = {test.name: test for test in listing.tests()}
         for test in filter(None, map(listing.extra_test, (*self.patterns, *self.failed))):
             tests.setdefault(test.name, test)
@@ -37,13 +35,6 @@ class Selection:
         if self.patterns:
             names = {name for pattern in self.patterns for name in _matching(pattern, list(tests))}
             selected = [test for test in selected if test.name in names]
-        # By the names alone, so that machines which skip different tests still agree.
-        stems = list(dict.fromkeys(test.name.partition("#")[0] for test in selected))
-        if not (own := set(self.share_of(stems))):
-            raise UsageError(
-                f"--shard: {self.shard} has no test, because the run has only {len(stems)}; use fewer shards"
-            )
-        selected = [test for test in selected if test.name.partition("#")[0] in own]
         if self.failed:
             selected = [_with_seed(test, self.failed[test.name]) for test in selected if test.name in self.failed]
             if not selected:
@@ -51,6 +42,21 @@ class Selection:
                     f"--last-failed: this run has none of {', '.join(self.failed)}; give the same --faults"
                 )
         return selected
+
+    def may_select(self, names: Iterable[str]) -> list[str]:
+        """Return the names that fit a pattern, if there is any."""
+        return [name for name in names if any(_contains(name, pattern) for pattern in self.patterns or ("",))]
+
+    def own_tests(self, selected: Sequence[PlannedTest]) -> list[PlannedTest]:
+        """Return the tests of the shard. Only names count, so that machines which skip different tests still agree."""
+        own = set(self.share_of(dict.fromkeys(_stem(test.name) for test in selected)))
+        return [test for test in selected if _stem(test.name) in own]
+
+    def named(self, names: Sequence[str]) -> dict[str, list[str]]:
+        """Return each name that the user has asked for exactly, with its tests among `names`."""
+        exact = {pattern: _named(pattern, names) for pattern in self.patterns}
+        exact |= {name: [name] for name in self.failed if name in names}
+        return {name: tests for name, tests in exact.items() if tests}
 
     def share_of[T](self, items: Iterable[T]) -> Iterator[T]:
         """Deal the items out, and return those of the shard. Raises UsageError if it is invalid."""
@@ -64,19 +70,16 @@ class Selection:
         return islice(items, int(match[1]) - 1, None, int(match[2]))
 
 
-def after_last_run(config: RunConfig, selection: Selection, root: Path) -> tuple[RunConfig, Selection]:
-    """Return the config and the selection for --last-failed. Raises UsageError if the store has no run of the system.
+def _stem(name: str) -> str:
+    return name.partition("#")[0]
 
-    Unless the user names a seed, the run gets the earlier one, which also chose the scenarios of its aged clusters.
-    """
-    for path in sorted((root / store.SUITES).glob("*.json"), reverse=True):
-        record = SuiteRecord.from_json(store.read_json(path))
-        if record.system == config.system and any(row.tries for row in record.tests):
-            seeds = {row.name: row.seed for row in record.tests if row.result in (Result.FAILED, Result.UNKNOWN)}
-            if not seeds or "seed" in config.given:
-                return config, replace(selection, failed=dict.fromkeys(seeds))
-            return replace(config, seed=record.seed), replace(selection, failed=seeds)
-    raise UsageError(f"--last-failed: {root} has no run of {config.system}; make one without this option")
+
+def _contains(name: str, pattern: str) -> bool:
+    return fnmatchcase(name.casefold(), f"*{pattern.casefold()}*")
+
+
+def _named(pattern: str, names: Sequence[str]) -> list[str]:
+    return [name for name in names if pattern.casefold() in (name.casefold(), _stem(name).casefold())]
 
 
 def _matching(pattern: str, names: Sequence[str]) -> list[str]:
@@ -86,9 +89,7 @@ def _matching(pattern: str, names: Sequence[str]) -> list[str]:
     >>> _matching("restart", names), _matching("Crash", names), _matching("start*", names)
     (['restart'], ['crash#1', 'crash#2'], ['restart', 'restart:power'])
     """
-    wanted = pattern.casefold()
-    exact = [name for name in names if wanted in (name.casefold(), name.casefold().partition("#")[0])]
-    if matches := exact or [name for name in names if fnmatchcase(name.casefold(), f"*{wanted}*")]:
+    if matches := _named(pattern, names) or [name for name in names if _contains(name, pattern)]:
         return matches
     raise no_such("test", pattern, names, flag="-k")
 

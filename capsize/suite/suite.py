@@ -4,11 +4,13 @@ import logging
 import shlex
 import time
 from collections import Counter, deque
-from collections.abc import Sequence
+from collections.abc import Sequence, Set
 from concurrent.futures import Future
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
+from typing import Any
 
+from capsize.checker.cluster.trouble import Kind, troubles_of
 from capsize.cluster.backends.run_manifest import ProcessIdentity
 from capsize.cluster.loading.find import load
 from capsize.config import DEFAULT, RunConfig, is_given
@@ -18,11 +20,14 @@ from capsize.nemesis.scenario import built_in_scenario
 from capsize.run.interrupts import EndedEarly
 from capsize.run.output.progress_listener import ProgressListener
 from capsize.run.plan.setup import Traits
+from capsize.suite.busy_machine import can_cause_error
 from capsize.suite.library import PlayLibrary
-from capsize.suite.listing import LIBRARY, RANDOM, Listing, PlannedTest
+from capsize.suite.listing import LIBRARY, RANDOM, Listing, PlannedTest, seed_for
 from capsize.suite.playing import Played, PlayTest
-from capsize.suite.retries import Retries, Try
+from capsize.suite.retries import Again, Confirmed, EndedTry, confirmed_by, further_try, result_of, shared_resources
 from capsize.suite.selection import Selection
+from capsize.suite.workers import Task
+from capsize.text.progress_lines import warning
 
 logger = logging.getLogger(__name__)
 
@@ -34,14 +39,29 @@ AFTER_STALL_S, AFTER_STALL_ELECTIONS = 10.0, 5
 """Once a stall is proved, a scenario gets this time: proving the stall again could take minutes."""
 
 
+@dataclass(slots=True, eq=False)
+class Try:
+    """The job that plays a test once. `again` is None for its first try."""
+
+    task: Task[PlannedTest, Any]
+    given: PlannedTest
+    again: Again | None = None
+    had_company: bool = False
+    began_s: float = 0.0
+
+    @property
+    def is_alone(self) -> bool:
+        """Whether no other job may run beside it."""
+        return self.again in (Again.ALONE, Again.OTHER_SEED)
+
+
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """A test with the result that counts. `seconds` is the sum of all its tries."""
+    """A test as it was last played, with the result that counts."""
 
     test: PlannedTest
     played: Played
-    tries: int = 0
-    seconds: float = 0.0
+    tries: tuple[EndedTry, ...] = ()
 
 
 class Suite:
@@ -58,22 +78,26 @@ class Suite:
         number: int | None = None,
     ) -> None:
         self.config, self.task, self.selection, self.for_s = listing.config, task, selection, for_s
-        tests, started = selection.select(listing), datetime.now(UTC)
-        if selection.failed:  # in a command, --last-failed would mean another run
-            self.selection = Selection(tuple(test.name for test in tests))
+        selected, started = selection.select(listing), datetime.now(UTC)
+        tests, self._listing = selection.own_tests(selected), listing
+        self.named = selection.named([test.name for test in tests])
+        """The names that the user has asked for, each with its tests."""
+        self.stand_in = next((test for test in selected if test.obstacle is None and test not in tests), None)
+        """A test of another shard, which this one plays if none of its own applies."""
         self.number = number
         """Its number among the runs of its campaign."""
-        self.is_single = len(tests) == 1 and for_s is None
+        self.is_single = len(selected) == 1 and tests == selected and for_s is None
         self.record = SuiteRecord(
             name=f"{started:%Y%m%dT%H%M%S.%f}"[:-3] + f"Z-s{self.config.seed}" + (f"-{number}" if number else ""),
             system=self.config.system,
             workload=self.config.workload,
             seed=self.config.seed,
-            repeat=self.command(self.config, self.selection.words()),
+            repeat=self._repeat(selected),
             started_at=started.isoformat(timespec="seconds"),
             owner=str(ProcessIdentity.this()),
             campaign=campaign,
             options=dict(self.config.options),
+            config=self.config.to_json(),
         )
         self.entries = {test.name: Entry(test, _unplayed(test)) for test in tests}
         self.order: list[str] = []
@@ -82,17 +106,23 @@ class Suite:
         """Why the first test could not start."""
         self.ended_by: str | None = None
         """Why tests were left, unless the user's own limit is the reason."""
+        self.shared: set[str] = set()
+        """The files and ports that its clusters turned out to share."""
         self._is_limited = self.config.has_default_faults and is_given(self.config, "time_limit_s")
         self._has_one_playable = sum(test.obstacle is None for test in tests) == 1
         self._waiting = deque(self._job(test) for test in self._in_order(tests))
         self._alone: deque[Try] = deque()
         self._extra = (test for test in selection.share_of(listing.extra_tests()) if test.name not in self.entries)
-        self._retries = Retries(listing)
+        self._has_extra = for_s is not None
+        self._confirmed: set[Confirmed] = set()
         self._traits: dict[frozenset[tuple[str, str]], Traits] = {}
+        self._bypasses: dict[frozenset[tuple[str, str]], str] = {}
+        """`Setup.bypass`, by options."""
         self._working = {self.config.workload}
         """The workloads that are known to work with the system."""
         self._running = self._errors = 0
         self._began_s: float | None = None
+        self._fill_empty_shard()
 
     def listen(self, listener: ProgressListener, *, is_verbose: bool) -> None:
         """Let the tests that are played in this process show their progress; see `PlayTest`."""
@@ -104,15 +134,37 @@ class Suite:
         words = [*words, *(word for name in self.task.ignore for word in ("--ignore", name))]
         return " ".join([config.command(), *map(shlex.quote, words)])
 
+    def _repeat(self, selected: Sequence[PlannedTest]) -> str:
+        """In a command, --last-failed would mean another run, so its tests are named instead."""
+        config, selection = self.config, self.selection
+        if selection.failed:
+            selection = Selection(tuple(test.name for test in selected), selection.shard)
+            config = self._config_for(selection.patterns)
+        return self.command(config, [*selection.words(), *(["--for", f"{self.for_s:.15g}s"] if self.for_s else [])])
+
+    def _config_for(self, names: Sequence[str]) -> RunConfig:
+        """Return the run's config for only these tests: without an upgrade that has no effect on them."""
+        is_needed = RANDOM in names or not self.config.then.keys().isdisjoint(load(self.config.system).drawn)
+        return self.config if is_needed or not self.config.has_default_faults else replace(self.config, then={})
+
     def _in_order(self, tests: Sequence[PlannedTest]) -> list[PlannedTest]:
-        """Begin with a short test, which shows whether the server starts, and what a cluster costs and shares.
+        """Begin with the shortest test: it runs alone, to show whether the server starts and what a cluster shares.
 
         The longest follow. Under a time limit, or until a first failure, those that find the worst bugs do instead.
         """
         playable = [test for test in tests if test.obstacle is None]
+        first = sorted(playable, key=lambda test: test.estimate_s)[:1]
+        others = [test for test in playable if test not in first]
         if self._is_limited or self.config.stop_at_anomaly:
-            return [*playable[:1], *sorted(playable[1:], key=lambda test: test.name != RANDOM)]
-        return [*playable[:1], *sorted(playable[1:], key=lambda test: -test.estimate_s)]
+            return [*first, *sorted(others, key=lambda test: test.name != RANDOM)]
+        return [*first, *sorted(others, key=lambda test: -test.estimate_s)]
+
+    def _fill_empty_shard(self) -> None:
+        """A valid run needs evidence, and the split into shards must not fail a sound server."""
+        is_empty = all(entry.played.result == Result.SKIPPED for entry in self.entries.values())
+        if is_empty and self.stand_in is not None and self.stand_in.name not in self.entries:
+            self.entries[self.stand_in.name] = Entry(self.stand_in, _unplayed(self.stand_in))
+            self._waiting.append(self._job(self.stand_in))
 
     def _job(self, test: PlannedTest) -> Try:
         if test.name == LIBRARY and test.setup.is_chosen:
@@ -131,13 +183,16 @@ class Suite:
 
     @property
     def wants_quiet(self) -> bool:
-        """Whether its next test must run alone. A stall comes at once: each further one would take as long."""
-        has_stall = any(job.earlier is not None and job.earlier.result == Result.FAILED for job in self._alone)
-        return has_stall or (bool(self._alone) and not self._waiting)
+        """Whether its next test must run alone. A failure comes at once: each further one would take as long."""
+        has_failure = any(self._has_failed(job.given) for job in self._alone)
+        return has_failure or (bool(self._alone) and not self._waiting)
+
+    def _has_failed(self, test: PlannedTest) -> bool:
+        return any(each.played.result == Result.FAILED for each in self.entries[test.name].tries)
 
     @property
     def _wants_more(self) -> bool:
-        return self.for_s is not None and self.seconds < self.for_s and self.ended_by is None
+        return self._has_extra and self.seconds < (self.for_s or 0.0) and self.ended_by is None
 
     @property
     def _has_time(self) -> bool:
@@ -147,25 +202,29 @@ class Suite:
         """Return the next try, if it may begin beside these jobs of any run."""
         self._began_s = self._began_s or time.monotonic()
         while (job := self._take(may_be_alone=not running)) is not None:
-            if self._retries.is_needless(job):
-                assert job.earlier is not None
-                self._settle(job.given, job.earlier)
-            elif self._is_limited and not self._has_time and job.earlier is None and job.given.name != RANDOM:
+            tries = self.entries[job.given.name].tries
+            if tries and further_try(tries, self._confirmed) is None:  # another test has meanwhile confirmed it
+                self._settle(self.entries[job.given.name].test, result_of(tries, self._confirmed))
+            elif not tries and self._is_cut_off(job.given):
                 self._settle(job.given, Played(Result.LEFT, "the time limit was over"))
             elif (obstacle := self._late_obstacle(job.given)) is not None:
                 self._settle(job.given, Played(Result.SKIPPED, obstacle))
             else:
                 self._running += 1
-                job.given = self._with_setup(job)
+                job.given, job.began_s = self._with_setup(job), time.monotonic()
                 return job
         return None
+
+    def _is_cut_off(self, test: PlannedTest) -> bool:
+        is_wanted = test.name == RANDOM or any(test.name in names for names in self.named.values())
+        return self._is_limited and not self._has_time and not is_wanted
 
     def _take(self, *, may_be_alone: bool) -> Try | None:
         if self.wants_quiet:
             return self._alone.popleft() if may_be_alone else None
         if not self._waiting and self._wants_more:
             if (test := next(self._extra, None)) is None:
-                self.for_s = None
+                self._has_extra = False
             else:
                 self.entries[test.name] = Entry(test, _unplayed(test))
                 return self._job(test)
@@ -184,39 +243,64 @@ class Suite:
         setup = replace(test.setup, suite=self.record.name, campaign=self.record.campaign)
         if not self.is_single:
             setup = replace(setup, name=test.name, reports_pass=False)
+        if job.again in (Again.OTHER_SEED, Again.OTHER_SNAPSHOTS):  # its name would select the first try
+            setup = replace(setup, repeat=self.command(test.config) if test.scenario is not None else setup.repeat)
         # A scenario that --faults names gets the options of the first default run, not those of a later one.
-        if test.setup.is_chosen and (test.scenario is None or self.config.faults != (DEFAULT,)):
-            setup = replace(setup, repeat=self.command(self.config, ["-k", test.name]))
-        if self._retries.has_proved_stall and test.scenario is not None:
+        elif job.again is None and setup.is_chosen and (test.scenario is None or self.config.faults != (DEFAULT,)):
+            setup = replace(setup, repeat=self.command(self._config_for([test.name]), ["-k", test.name]))
+        if Confirmed.STALL in self._confirmed and test.scenario is not None:
             limit_s = AFTER_STALL_S + AFTER_STALL_ELECTIONS * load(self.config.system).election_s
             setup = replace(setup, limit_s=limit_s)
         traits = Traits() if job.is_alone else self._traits.get(_key(test.config), Traits())
         usual = None if test.config.workload in self._working else self.config.workload
-        return replace(test, setup=replace(setup, traits=traits), usual_workload=usual)
+        return replace(
+            test,
+            setup=replace(setup, traits=traits, bypass=self._bypasses.get(_key(test.config))),
+            usual_workload=usual,
+        )
 
-    def finish(self, job: Try, future: Future[Played]) -> Played:
-        """Take the result of a try, and return it."""
+    def finish(self, job: Try, future: Future[Played], foreign: Set[str] = frozenset()) -> Played:
+        """Take the result of a try, and return it. `foreign` is that of `EndedTry`."""
         self._running -= 1
         played, entry = self._result_of(future), self.entries[job.given.name]
         if played.finished is not None:
             folder = self.task.root.joinpath(*played.finished.folder.parts[-2:])  # a worker may have another store
             report = played.finished.report and folder / played.finished.report.name
             played = replace(played, finished=replace(played.finished, folder=folder, report=report))
+            assert played.finished is not None
+            for trouble in troubles_of(played.finished.verdict):
+                if trouble.kind is Kind.LINKS:
+                    self._bypasses.setdefault(_key(job.given.config), trouble.reason)
             if played.result in (Result.PASSED, Result.PLAYED):
-                assert played.finished is not None
                 self._traits[_key(job.given.config)] = played.finished.traits
                 self._working.add(job.given.config.workload)
-        self.entries[job.given.name] = replace(entry, tries=entry.tries + 1, seconds=entry.seconds + played.seconds)
+        test, options = job.given, self._other_snapshots(job, played)
+        tries = (
+            *entry.tries,
+            EndedTry(played, job.had_company and test.name != LIBRARY, job.again, bool(options), foreign),
+        )
+        self.entries[test.name] = replace(entry, test=test, tries=tries)
+        self._confirmed |= confirmed_by(tries)
+        self.shared |= shared_resources(tries)
         if played.result == Result.LEFT:  # the signal may have reached only its worker
             self.end(str(played.reason))
-        following = self._retries.after(job, played, has_time=self._has_time)
-        if isinstance(following, Played):
-            self._settle(job.given, following)
-        elif self.ended_by is not None or self.error is not None:
-            self._settle(job.given, self._retries.unconfirmed(following.earlier or played))
-        else:
-            (self._alone if following.is_alone else self._waiting).append(following)
+        again = further_try(tries, self._confirmed, after_miss=self._has_time and not test.is_extra)
+        if again is None or self.ended_by is not None or self.error is not None:
+            self._settle(test, result_of(tries, self._confirmed))
+            return played
+        following = Try(job.task, _varied(test, again, len(tries), options), again)
+        (self._alone if following.is_alone else self._waiting).append(following)
+        if played.result == Result.FAILED:
+            line = warning(f"{test.name}: {played.anomaly}, to be confirmed by a try alone: {played.reason}")
+            return replace(played, lines=(*played.lines, line))
         return played
+
+    def _other_snapshots(self, job: Try, played: Played) -> dict[str, str]:
+        """Return the options that the scenario of a missed first try asks for."""
+        scenario = played.scenario if played.result == Result.MISSED and job.again is None else None
+        if scenario is None or not (scenario.is_hidden or scenario.wants_snapshots):
+            return {}
+        return self._listing.other_snapshots(job.given.config, more=scenario.wants_snapshots)
 
     def _result_of(self, future: Future[Played]) -> Played:
         try:
@@ -235,7 +319,7 @@ class Suite:
                 self.error = error
             if is_first or self._errors >= MAX_ERRORS:
                 self.end(f"{self._errors} tests in a row could not run")
-            return Played(Result.UNKNOWN, f"it could not run: {error}", 2)
+            return Played(Result.UNKNOWN, f"it could not run: {error}", 2, is_excusable=can_cause_error(error))
         self._errors = 0
         return played
 
@@ -246,6 +330,8 @@ class Suite:
             self.error = None
         if self.ended_by is None and (reason := self._why_to_end()) is not None:
             self.end(reason)
+        if self.ended_by is None:
+            self._fill_empty_shard()
 
     def _why_to_end(self) -> str | None:
         """Return why the other tests can show nothing new."""
@@ -257,7 +343,7 @@ class Suite:
             if number >= MAX_EARLY:
                 return f"{number} tests had {anomaly} before any fault"
         last = played[-MAX_IN_A_ROW:]
-        is_stalled = self._retries.has_proved_stall and all(each.is_stall or each.exit_code == 2 for each in last)
+        is_stalled = Confirmed.STALL in self._confirmed and all(each.is_stall or each.exit_code == 2 for each in last)
         is_alike = all(each.result == Result.FAILED for each in last) and len({each.anomaly for each in last}) == 1
         if len(last) == MAX_IN_A_ROW and (is_stalled or (is_alike and len(failed) == len(played))):
             return f"{MAX_IN_A_ROW} tests in a row ended in the same way"
@@ -270,7 +356,19 @@ class Suite:
         self._alone.clear()
         self._waiting.clear()
         for job in jobs:
-            self._settle(job.given, self._retries.unconfirmed(job.earlier or Played(Result.LEFT, self.ended_by)))
+            entry = self.entries[job.given.name]
+            left = Played(Result.LEFT, self.ended_by)
+            self._settle(entry.test, result_of(entry.tries, self._confirmed) if entry.tries else left)
+
+
+def _varied(test: PlannedTest, again: Again, number: int, options: dict[str, str]) -> PlannedTest:
+    """Return the test for the try after this `number`."""
+    if again == Again.ALONE:
+        return test
+    config = replace(test.config, seed=seed_for(test.config.seed, number), options={**test.config.options, **options})
+    if again == Again.OTHER_SNAPSHOTS:
+        return replace(test, config=config)
+    return replace(test, config=config, setup=replace(test.setup, tries=1))  # all other workers wait for it
 
 
 def _unplayed(test: PlannedTest) -> Played:

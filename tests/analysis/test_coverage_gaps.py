@@ -56,7 +56,7 @@ def execute(tmp_path: Path, world: World, *faults: str, able: tuple[str, ...]) -
 def test_a_valid_run_says_everywhere_what_it_did_not_test(tmp_path: Path) -> None:
     finished = execute(tmp_path, World(), "kill", able=("processes", "network", "power"))
     expect_verdict(finished.verdict.valid, True, finished.verdict.axes)
-    command = f"capsize run --system {SYSTEM} --workload register --faults partition,power-loss,pause-process"
+    command = f"capsize run --system {SYSTEM} --faults partition,power-loss,pause-process"
     more = "--time-limit 18 --timeout 0.5 --mix turns"
     note = finished.verdict.figures["untested"]["note"]
     assert mentions(note.split(";")[0], "not tested", "cut links", "power loss", "most nodes", "paused processes")
@@ -125,7 +125,7 @@ def test_named_faults_strike_in_every_run_of_a_campaign() -> None:
 def test_a_valid_run_says_that_no_client_read_from_a_replaced_leader() -> None:
     run = {"config": RunConfig(seed=7).to_json(), "possible": ["partition", "isolate-leader"]}
     figures = find_untested(run, ["partition"], replaced=False).figures
-    command = "capsize run --system raft --workload register --faults isolate-leader"
+    command = "capsize run --system raft --faults isolate-leader"
     assert figures["note"].endswith(f" · {command}")
     assert mentions(figures["note"].split(" · ")[0], "not tested", "reads", "leader", "replaced")
     assert not find_untested(run, ["partition"], replaced=True).figures
@@ -183,7 +183,7 @@ def test_a_valid_run_names_states_first_and_three_things_at_most(tmp_path: Path)
     wrote(tmp_path, "history.jsonl", "{}")
     possible = ["kill", "power-loss", "loss"]
     run = {"config": RunConfig(seed=7).to_json(), "possible": possible, "unreached": find_unreached(STATES, tmp_path)}
-    command = "capsize run --system raft --workload register --faults kill --opt snapshots=20"
+    command = "capsize run --system raft --faults kill --opt snapshots=20"
     missing, suggested = find_untested(run, []).figures["note"].split(" · ")
     assert mentions(missing, "not tested", "snapshot", "compacted", "killed nodes")
     assert (len(re.split("[;,]", missing)), suggested) == (3, command)
@@ -239,6 +239,6 @@ def test_the_commands_of_a_note_are_fields_of_their_own() -> None:
     run = {"config": RunConfig(seed=7).to_json(), "possible": ["kill"], "library": "capsize simulate"}
     figures = find_untested(run, []).figures
     commands = [each["command"] for each in figures["commands"]]
-    assert commands == ["capsize run --system raft --workload register --faults kill", "capsize simulate"]
+    assert commands == ["capsize run --system raft --faults kill", "capsize simulate"]
     assert "killed nodes" in figures["summary"]
     assert "capsize" not in figures["summary"]

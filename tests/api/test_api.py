@@ -63,8 +63,7 @@ def test_python_values_give_the_config_of_the_command_line():
         }
     )
     assert config.command() == (
-        "capsize run --system raft --workload register --faults kill,stop --opt fsync=off --time-limit 30 "
-        "--fault-duration 2 --seed 7"
+        "capsize run --system raft --faults kill,stop --opt fsync=off --time-limit 30 --fault-duration 2 --seed 7"
     )
 
 

@@ -14,8 +14,8 @@ KNOWN = BugReference("old-reads", "it reads old values", "a-link")
 
 
 def verdict_of(ending: str, scenario: str) -> Verdict:
-    """`ending` is passed, missed, hidden, unknown, or the names of anomalies."""
-    outcome = "missed" if ending in ("missed", "hidden") else "passed"
+    """`ending` is passed, played, missed, hidden, unknown, refused, or the names of anomalies."""
+    outcome = {"missed": "missed", "hidden": "missed", "played": "without-evidence"}.get(ending, "passed")
     result = {"name": scenario, "outcome": outcome, "is_hidden": ending == "hidden", "reason": "it was too quick"}
     health = {"operations": 9, "outcomes": {"write": {"ok": 9}}}
     parts = [
@@ -24,7 +24,11 @@ def verdict_of(ending: str, scenario: str) -> Verdict:
     ]
     if ending == "unknown":
         parts.append(Verdict("trouble", {Axis.HARNESS: Finding("unknown", ("the machine stood still",))}))
-    elif ending not in ("passed", "missed", "hidden"):
+    elif ending == "refused":
+        parts.append(Verdict("refusals", {Axis.COVERAGE: Finding("unknown", ("the leader cannot decode the value",))}))
+    elif ending == "upgraded":
+        parts.append(Verdict("upgrade", {}, figures={"changes": [{"node": "n1", "upgraded": True, "landed": True}]}))
+    elif ending not in ("passed", "played", "missed", "hidden"):
         names = ending.split()
         anomalies = tuple(
             Anomaly(name, ("it is wrong",), known_bug=KNOWN if name == "stale-read" else None) for name in names
@@ -69,6 +73,8 @@ class ScriptedTests:
         store.write_json(folder / store.RUN, {"config": config.to_json(), "suite": setup.suite, "test": setup.name})
         store.write_json(folder / store.VERDICT, verdict.to_json())
         store.write_text(folder / store.SCHEDULE, '{"steps": []}')
-        fault = '{"process": "nemesis", "f": "kill", "time_ns": 0, "value": {"id": 1, "phase": "intend"}}\n'
-        store.write_text(folder / store.HISTORY, "" if "garbage-read" in ending else fault)
+        fault = '{"process":"nemesis","type":"info","f":"kill","time_ns":0,"value":{"id":1,"phase":"intend"}}\n'
+        store.write_text(
+            folder / store.HISTORY, store.HISTORY_HEADER.decode() + ("" if "garbage-read" in ending else fault)
+        )
         return Finished(config, folder, verdict, None)

@@ -30,6 +30,11 @@ class Dies:
         return "survived"
 
 
+class DiesWithEvidence(Dies):
+    def salvage(self, folder: Path, owner: str, problem: str) -> str:
+        return problem
+
+
 class WaitsForSignal:
     """Makes a file, and writes into it the signal that ended the task."""
 

@@ -98,6 +98,8 @@ def test_the_users_limit_excuses_what_it_cuts_off_and_next_plays_the_rest(capsiz
     code, lines = capsize("run --time-limit 10 --seed 1")
     assert (code, list(tests.tries)) == (0, ["no-fault", "random", "restart"])
     assert " left" in lines[0]
+    assert lines[0].split()[:4] == ["VALID", "only", "3", "of"]
+    assert "--workload" not in lines[-1]
     assert "--time-limit" not in lines[-1]
 
 
@@ -134,7 +136,7 @@ def test_a_missed_scenario_does_not_pass_because_its_history_is_valid(capsize, m
 
 def test_an_aged_cluster_whose_scenario_the_running_servers_rule_out_is_skipped(capsize, monkeypatch):
     ScriptedTests(monkeypatch, {"aged": [Refused("needs status")]})
-    code, lines = capsize("run -k restart -k aged --json")
+    code, lines = capsize("run -k restart -k age --json")
     assert (code, results(lines)) == (0, {"restart": "passed", "aged": "skipped"})
 
 
@@ -173,6 +175,117 @@ def test_last_failed_plays_only_those_tests_with_their_seeds(capsize, monkeypatc
     assert results(capsize("run --last-failed --json")[1]) == {"new-leader": "failed", "lost-tail": "failed"}
     first, second = (each["config"] for each in tests.tries["lost-tail"])
     assert first.seed == second.seed
+
+
+def test_a_failure_is_remembered_until_its_test_passes(capsize, monkeypatch):
+    tests = ScriptedTests(monkeypatch, {"restart": ["lost-write"], "lost-tail": ["lost-write"]})
+    capsize(f"run {THREE}")
+    assert results(capsize("run --last-failed --stop-at-anomaly --json")[1]) == {
+        "restart": "failed",
+        "lost-tail": "left",
+    }
+    tests.script = {"lost-tail": ["missed"]}
+    assert capsize("run --last-failed")[0] == 2
+    tests.script = {}
+    assert results(capsize("run --last-failed --json")[1]) == {"lost-tail": "passed"}
+    assert len(results(capsize(f"run {THREE} --last-failed --json")[1])) == 3
+
+
+def test_a_failure_is_played_again_with_its_settings_unless_the_user_gives_others(capsize, monkeypatch):
+    tests = ScriptedTests(monkeypatch, {"restart": ["lost-write", "passed"]})
+    capsize("run --faults restart --opt fsync=off --rate 123.4567")
+    capsize("run --faults restart")
+    assert capsize("run --last-failed --opt fsync=on")[0] == 0
+    assert capsize("run --last-failed")[0] == 0
+    played = [(each["config"].options.get("fsync"), each["config"].rate) for each in tests.tries["restart"]]
+    assert played == [("off", 123.4567), (None, 300), ("on", 123.4567), ("off", 123.4567)]
+
+
+def test_last_failed_is_valid_only_when_no_failure_is_left(capsize, monkeypatch):
+    ScriptedTests(monkeypatch, {"restart": ["lost-write", "lost-write", "passed"]})
+    capsize("run --faults restart --opt fsync=off")
+    capsize("run --faults restart")
+    assert [capsize("run --last-failed")[0] for _ in range(2)] == [2, 0]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("words", ["-k restart:alone", "--faults restart:alone", "-k restart --for 2s -r 123.4567"])
+def test_the_repeat_command_plays_the_same_tests(capsize, monkeypatch, words):
+    monkeypatch.setattr("capsize.suite.suite.Suite.seconds", property(lambda suite: float(len(suite.order))))
+    played = []
+    for _ in range(2):
+        tests = ScriptedTests(monkeypatch)
+        words = json.loads(capsize(f"run {words} --json")[1][0])["repeat"].removeprefix("capsize run")
+        played.append([tries[0]["config"].command() for tries in tests.tries.values()])
+    assert played[0] == played[1]
+
+
+def test_a_failure_of_a_further_try_is_repeated_with_the_options_of_that_try(capsize, monkeypatch):
+    tests = ScriptedTests(monkeypatch, {"new-leader": ["hidden", "lost-write"]})
+    (row,) = json.loads(capsize("run -k new-leader --json")[1][0])["tests"]
+    capsize(row["repeat"].removeprefix("capsize "))
+    assert len({each["config"].command() for each in tests.tries["new-leader"][1:]}) == 1
+
+
+@pytest.mark.parametrize(
+    ("words", "script", "code"),
+    [
+        ("-k restart", {"restart": ["played"]}, 2),
+        ("-k restart -k lost-tail", {"restart": ["played"]}, 0),
+        ("-k restart -k lost-tail -k second-term", {"restart": ["missed"]}, 2),
+        ("-k restart -k restart:power", {}, 2),
+        ("-k restart --then fsync=off", {}, 2),
+        ("-k random --then fsync=off", {}, 2),
+        ("-k random --then fsync=off", {"default": ["upgraded"]}, 0),
+        ("-k restart --for 10m", {}, 2),
+    ],
+)
+def test_a_run_is_valid_only_if_what_the_user_asked_for_happened(capsize, monkeypatch, words, script, code):
+    ScriptedTests(monkeypatch, script)
+    monkeypatch.setattr("capsize.suite.listing.Listing.extra_tests", lambda listing: iter(()))
+    assert capsize(f"run {words}")[0] == code
+
+
+def test_a_signal_before_the_time_of_a_longer_run_is_over_leaves_no_valid_run(capsize, monkeypatch):
+    tests = ScriptedTests(monkeypatch)
+    tests.before = lambda name: name != "restart" and signal.raise_signal(signal.SIGTERM)
+    code, lines = capsize("run -k restart --for 10m")
+    assert code == 2
+    assert "of the 600 s of --for" in lines[1]
+
+
+def test_a_run_under_nohup_outlasts_its_terminal(capsize, monkeypatch):
+    ScriptedTests(monkeypatch).before = lambda name: signal.raise_signal(signal.SIGHUP)
+    before = signal.signal(signal.SIGHUP, signal.SIG_IGN)
+    try:
+        assert capsize(f"run {THREE}")[0] == 0
+    finally:
+        signal.signal(signal.SIGHUP, before)
+
+
+@pytest.mark.parametrize("words", ["-k restart:pow", "", "-k age"])
+def test_a_shard_without_a_test_that_applies_passes_with_a_note(capsize, monkeypatch, words):
+    ScriptedTests(monkeypatch, {"aged": [Refused("needs status")]})
+    code, lines = capsize(f"run -k restart {words} --shard 2/2")
+    assert code == 0
+    assert "no test of shard 2/2 applies, so it played restart" in " ".join(lines)
+
+
+@pytest.mark.parametrize(
+    "words", ["run --system no.toml", "run --nodes x", "run --no-such", "campaign --system no.toml"]
+)
+def test_no_green_file_survives_a_command_that_cannot_start(capsize, monkeypatch, tmp_path, words):
+    ScriptedTests(monkeypatch)
+    capsize("run --faults restart --junit junit.xml --summary ci.md")
+    green = (tmp_path / "ci.md").read_text()
+    assert capsize(f"{words} --junit junit.xml --summary=ci.md")[0] == 254
+    assert (junit(), (tmp_path / "ci.md").read_text() == green) == ({"finish": "error"}, False)
+
+
+def test_a_record_that_is_nested_too_deeply_is_refused(capsize, tmp_path):
+    (tmp_path / "store/suites").mkdir(parents=True)
+    (tmp_path / "store/suites/a.json").write_text('{"tests": ' + "[" * 500_000 + "]" * 500_000 + "}")
+    assert capsize("run --last-failed")[0] == 255
 
 
 def test_last_failed_and_its_repeat_command_play_the_same_aged_cluster(capsize, monkeypatch):

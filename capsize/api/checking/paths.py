@@ -117,7 +117,7 @@ def check(
     observer = listener if isinstance(listener, CheckListener) else CheckListener()
     fields, words, time_limit = pair_list(field), pair_list(word), str(time_limit)
     report, junit, summary = optional_path(report), optional_path(junit), optional_path(summary)
-    ci_output.refuse_foreign(junit, summary)
+    ci_output.begin(junit, summary, "check")
     Output.PAGE.refuse_foreign(report, "--report")
     limit, limit_s = parse_budget(budget), _parse_time_limit(time_limit)
     _refuse_unknown_names(model, level, checker)

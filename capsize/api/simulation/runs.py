@@ -119,7 +119,7 @@ def simulate(
         scripts=scripts,
     )
     report, store, junit, summary = map(optional_path, (report, store, junit, summary))
-    ci_output.refuse_foreign(junit, summary)
+    ci_output.begin(junit, summary, "simulate")
     Output.PAGE.refuse_foreign(report, "--report")
     _check_coverage(coverage, core, workers)
     with called_by(listener), measuring(core, coverage) as counters, ExitStack() as drivers:

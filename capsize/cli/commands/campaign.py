@@ -82,7 +82,7 @@ def campaign(
 
     --opt key=value goes to every system, --opt SYSTEM.key=value to one of them; the same holds for --then.
     """
-    ci_output.refuse_foreign(junit, summary)
+    ci_output.begin(junit, summary, "campaign")
     base = replace(run_config(**options.only_given(settings)), ignores_anomalies=bool(ignore))
     configs = matrix(
         base,

@@ -31,6 +31,7 @@ from capsize.finding.sources import (
 from capsize.finding.text import cost_sentence, facts_of, rate_sentence
 from capsize.history import store as files
 from capsize.masking import masked
+from capsize.report.serve.disk_pages import refresh_index
 from capsize.text.formatting import count, terminal_line
 from capsize.text.progress_lines import warning
 
@@ -89,6 +90,7 @@ def shrink(
         with Progress(quiet=quiet) as progress:
             failure = stored_failure(finding, store) or fresh_failure(finding, store, seconds, workers, progress.log)
             if failure is None:
+                refresh_index(store)
                 progress.answer(_not_reproduced(finding, path, as_json=as_json))
                 return 2
         (folder, finding), seconds = failure, max(0.0, seconds - (time.monotonic() - began_s))
@@ -133,6 +135,7 @@ def shrink_and_print(
         session.shrink(seconds, workers, accept=accept)
         files.write_text(folder / SHRUNK_SCHEDULE, session.finding.reproducer.unrolled.to_text())
         write_up(session.finding, session.evidence)
+        refresh_index(store)
         if as_json:
             data = _as_data(session, finding, time.monotonic() - began_s)
             progress.answer(json.dumps({"version": 1, "command": command, **data}))

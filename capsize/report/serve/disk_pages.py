@@ -1,11 +1,13 @@
 """The pages that are files in the store. They open without a server, as from the artifact of a CI job."""
 
 import shlex
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import cache, lru_cache
 from pathlib import Path
 from typing import Any
 
+from capsize.errors import StoreError
 from capsize.history.output_files import Output
 from capsize.history.store import CAMPAIGNS, INDEX, REPORT, SUITES, write_text
 from capsize.history.suite_record import SuiteRecord
@@ -59,6 +61,13 @@ def write_index(root: Path) -> None:
     campaigns = [name for name in reversed(catalogue.store.names(CAMPAIGNS, folders=False)) if name.endswith(".html")]
     has_more = len(rows) > MAX_LISTED
     write_text(path, _page("index_file", "", rows=rows[:MAX_LISTED], has_more=has_more, files=campaigns[:MAX_LISTED]))
+
+
+def refresh_index(root: Path) -> None:
+    """Write `index.html` after a command that may have added runs. The command's result stands if that fails."""
+    with suppress(StoreError):
+        if root.is_dir():
+            write_index(root)
 
 
 @lru_cache(maxsize=1)

@@ -4,6 +4,7 @@ with open_workers("auto", clusters=[config]) as workers:
     workers.submit(task, given).result()  # what task.execute(given) returns
 """
 
+import re
 from collections.abc import Callable, Generator, Sequence
 from contextlib import ExitStack, closing, contextmanager
 
@@ -15,6 +16,7 @@ from capsize.run import interrupts
 from capsize.suite.workers.code_digest import digest
 from capsize.suite.workers.interface import Call, InProcess, Task, Workers
 from capsize.suite.workers.processes import WORKER_BYTES, Processes
+from capsize.text.formatting import visible
 
 __all__ = ["AUTO", "Call", "InProcess", "Task", "Workers", "digest", "open_workers"]
 
@@ -72,8 +74,9 @@ def _count_processes(spec: str) -> int:
         return min(round(machine.cores), machine.free_bytes() // WORKER_BYTES)
     if not spec:
         return 1
-    if spec.isdecimal() and int(spec) > 0:
+    if re.fullmatch(r"\d{1,6}", spec) and int(spec) > 0:
         return int(spec)
     raise UsageError(
-        f"--workers: {spec!r} is neither a number nor a scheduler's address; use auto, 1 or more, or tcp://host:8786"
+        f"--workers: {visible(spec, 40)!r} is neither a number of workers nor a scheduler's address; "
+        "use auto, 1 or more, or tcp://host:8786"
     )

@@ -1,10 +1,13 @@
 """Runs as many real clusters at a time as this machine can serve, or as --workers says.
 
 The first run of each system is made alone, in this process. It shows what a cluster costs, and whether it uses fixed
-ports or files. The cost is the load of the whole machine for each running cluster: so it includes containers, and if
+ports or files. A user's server may touch those only later, so its clusters are inspected in turn until the end.
+
+The cost is the load of the whole machine for each running cluster: so it includes containers, and if
 other programs leave too little for the runs, fewer are started.
 """
 
+import itertools
 import os
 import threading
 import time
@@ -23,6 +26,7 @@ from capsize.config import RunConfig
 from capsize.errors import in_words
 from capsize.machine import Machine
 from capsize.run.interrupts import EndedEarly
+from capsize.run.plan.missing_hooks import is_users_own
 from capsize.suite.workers.interface import Call, InProcess, Task
 from capsize.suite.workers.processes import WORKER_BYTES, Processes
 from capsize.suite.workers.shared_resources import UNMEASURED, declared_resource, foreign_resources
@@ -99,11 +103,14 @@ class ClusterWorkers:
         self._inspections: list[set[str]] = []
         """Those of the current run, at each sample."""
         self._is_isolated = False
+        self._keeps_inspecting = any(map(is_users_own, self._systems))
+        self._last_seen_s: dict[str, float] = {}
+        """When each foreign resource was last seen in a cluster of a worker."""
         self._stopped = threading.Event()
         if resource := next(filter(None, map(declared_resource, by_system.values())), None):
-            self._stay_alone(f"all clusters use {resource}")
+            self.stay_alone(f"all clusters use {resource}")
         elif objects := current_scope().given:  # another process would have to run the caller's program again
-            self._stay_alone(f"{min(objects)} was passed as an object, and not by its name")
+            self.stay_alone(f"{min(objects)} was passed as an object, and not by its name")
         threading.Thread(target=self._measure, name="load of the machine", daemon=True).start()
 
     @property
@@ -142,13 +149,19 @@ class ClusterWorkers:
         except EndedEarly:
             self._is_parallel = True  # so that the task does not start either
         except Exception as error:  # pickling runs the user's code
-            self._stay_alone(f"the adapter cannot be sent to another process ({in_words(error)})")
+            self.stay_alone(f"the adapter cannot be sent to another process ({in_words(error)})")
         else:
             self._is_parallel = True
 
-    def _stay_alone(self, reason: str) -> None:
-        self._stopped.set()
-        self._log(f"workers   one cluster at a time: {reason}")
+    def foreign_since(self, began_s: float) -> frozenset[str]:
+        """Return the foreign resources that the workers' clusters were seen to use since that time."""
+        return frozenset(resource for resource, seen_s in self._last_seen_s.copy().items() if seen_s > began_s)
+
+    def stay_alone(self, reason: str) -> None:
+        """Start one cluster at a time from now on."""
+        if not self._stopped.is_set():
+            self._stopped.set()
+            self._log(f"workers   one cluster at a time: {reason}")
 
     def _run_alone[RESULT](self, task: Task[Any, RESULT], given: Any) -> Future[RESULT]:
         self._inspections = []
@@ -163,24 +176,34 @@ class ClusterWorkers:
         systems = len(self._systems)
         first, second = set[str]().union(*self._inspected[:systems]), set[str]().union(*self._inspected[systems:])
         if shared := first & second:
-            self._stay_alone(f"all clusters use {min(shared)}")
+            self.stay_alone(f"all clusters use {min(shared)}")
         else:
             self._is_isolated = len(self._inspected) >= (2 * systems if first else systems)
 
     def _measure(self) -> None:
         before_s, busy_before_s = time.monotonic(), self._machine.busy_s()
+        turns = itertools.count()
         while not self._stopped.wait(SAMPLE_S):
             now_s, busy_s = time.monotonic(), self._machine.busy_s()
             inspections = self._inspections  # a slow inspection must not count for the next run
-            own = [] if self._is_parallel else [run for run in run_manifests() if _is_own_cluster(run)]
+            own = [] if self._is_parallel else [run for run in run_manifests() if _is_cluster_of(run, {os.getpid()})]
             if clusters := len(own) or sum(future.running() for future in list(self._running)):
                 busy_cores = (busy_s - busy_before_s) / (now_s - before_s)
                 self._samples.append(Sample(clusters, busy_cores, self._free_bytes - self._machine.free_bytes()))
             if own and not self._is_isolated and (resources := foreign_resources(own[0])) is not None:
                 inspections.append(resources if self._number is None else resources - {UNMEASURED})
+            if self._is_parallel and self._keeps_inspecting:
+                self._inspect_a_worker(next(turns), now_s)
             before_s, busy_before_s = now_s, busy_s
 
+    def _inspect_a_worker(self, turn: int, now_s: float) -> None:
+        """Inspect one cluster only, because that takes some 20 ms."""
+        pids = self._processes.pids
+        if runs := [run for run in run_manifests() if _is_cluster_of(run, pids)]:
+            resources = (foreign_resources(runs[turn % len(runs)]) or set[str]()) - {UNMEASURED}
+            self._last_seen_s.update(dict.fromkeys(resources, now_s))
 
-def _is_own_cluster(run: RunManifest) -> bool:
+
+def _is_cluster_of(run: RunManifest, pids: set[int]) -> bool:
     has_nodes = any(run.all(kind) for kind in ("process", "network", "container"))
-    return has_nodes and run.owner.pid == os.getpid() and not run.ended
+    return has_nodes and run.owner.pid in pids and not run.ended

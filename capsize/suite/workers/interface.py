@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from concurrent.futures import Future
 from dataclasses import dataclass
-from typing import Any, Protocol
+from typing import Any, Protocol, runtime_checkable
 
 
 class Task[GIVEN, RESULT](Protocol):
@@ -11,6 +11,15 @@ class Task[GIVEN, RESULT](Protocol):
 
     def execute(self, given: GIVEN, /) -> RESULT:
         """Do the work for one input."""
+        ...
+
+
+@runtime_checkable
+class Salvageable(Protocol):
+    """A task that stores evidence as it goes. If its worker is lost, running it again could hide that evidence."""
+
+    def salvage(self, given: Any, owner: str, problem: str, /) -> Any:
+        """Return the result from what the process `owner` has left."""
         ...
 
 

@@ -15,20 +15,26 @@ from collections import deque
 from concurrent.futures import Future, wait
 from multiprocessing.connection import Pipe
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
-from capsize.cluster.backends.run_manifest import run_manifests
+from capsize.cluster.backends.run_manifest import ProcessIdentity, run_manifests
 from capsize.errors import BackendError
 from capsize.run.interrupts import EndedEarly
-from capsize.suite.workers.interface import Task
+from capsize.suite.workers.interface import Salvageable, Task
 
 WORKER_BYTES = 400_000_000
 """The memory that is reserved for a worker, with its checkers or its driver."""
 ATTEMPTS = 2
-"""A task whose worker is lost runs once more."""
+"""A task whose worker is lost runs once more, unless it is `Salvageable`."""
 END_TASK_S = 120.0
 """How long a task may take to remove its cluster when the workers are closed."""
 EXIT_S = 10.0
+
+
+class _Request(NamedTuple):
+    task: Task[Any, Any]
+    given: Any
+    pickled: bytes
 
 
 class _Process:
@@ -45,6 +51,7 @@ class _Process:
             self._process = subprocess.Popen(
                 [sys.executable, "-c", program], stdin=subprocess.DEVNULL, pass_fds=handles, process_group=0
             )
+        self.identity = ProcessIdentity.of(self._process.pid)
 
     def execute(self, request: bytes) -> bytes:
         """Return the answer to a pickled task. Raises EOFError or OSError if the worker is lost."""
@@ -82,7 +89,7 @@ class Processes:
         self.limit = limit
         self._queued = queued
         self._lock = threading.Lock()
-        self._waiting: deque[tuple[Future[Any], bytes]] = deque()
+        self._waiting: deque[tuple[Future[Any], _Request]] = deque()
         self._running: set[Future[Any]] = set()
         self._processes: list[_Process] = []
         self._idle: list[_Process] = []
@@ -96,9 +103,14 @@ class Processes:
     def submit[RESULT](self, task: Task[Any, RESULT], given: Any) -> Future[RESULT]:
         """Start a task as soon as there is room."""
         future: Future[RESULT] = Future()
-        self._waiting.append((future, pickle.dumps((task, given))))
+        self._waiting.append((future, _Request(task, given, pickle.dumps((task, given)))))
         self._start_waiting()
         return future
+
+    @property
+    def pids(self) -> set[int]:
+        """The ids of the workers' processes."""
+        return {process.identity.pid for process in list(self._processes)}
 
     def end(self, by: str) -> None:
         """End all tasks early. Takes no lock, because a signal handler calls it."""
@@ -127,9 +139,9 @@ class Processes:
                     self._running.add(future)
                     threading.Thread(target=self._complete, args=(future, request), name="worker", daemon=True).start()
 
-    def _complete(self, future: Future[Any], request: bytes) -> None:
+    def _complete(self, future: Future[Any], request: _Request) -> None:
         try:
-            result, error = pickle.loads(self._execute(request))
+            result, error = self._execute(request)
         except Exception as failure:  # raised by `result()`
             result, error = None, failure
         with self._lock:
@@ -140,19 +152,24 @@ class Processes:
         else:
             future.set_exception(error)
 
-    def _execute(self, request: bytes) -> bytes:
+    def _execute(self, request: _Request) -> tuple[Any, Exception | None]:
+        """Return the result and the error of a task."""
         code = None
         for _ in range(ATTEMPTS):
             process = self._take_process()
             try:
-                answer = process.execute(request)
+                answer = process.execute(request.pickled)
             except EOFError, OSError:
                 self._processes.remove(process)
                 process.dismiss()
                 code = process.remove()
+                if isinstance(request.task, Salvageable):
+                    problem = f"its worker was lost (exit code {code}); if memory ran out, use fewer workers"
+                    return request.task.salvage(request.given, str(process.identity), problem), None
             else:
                 self._idle.append(process)
-                return answer
+                result, error = pickle.loads(answer)
+                return result, error
         raise BackendError(
             f"--workers: a run was lost twice with its process (exit code {code}); if memory ran out, use fewer workers"
         )

@@ -4,9 +4,9 @@ import os
 import re
 import socket
 import stat
-import sys
 from collections.abc import Iterator
-from contextlib import suppress
+from contextlib import closing, suppress
+from functools import cache
 from itertools import islice
 from pathlib import Path
 
@@ -15,6 +15,7 @@ import psutil
 from capsize.cluster.backends.run_manifest import RunManifest
 from capsize.cluster.loading.find import load
 from capsize.config import RunConfig
+from capsize.errors import BackendError
 from capsize.history.store import LATEST
 
 NOT_FILES = ("/dev/", "/proc/", "/sys/", "/memfd:")
@@ -42,8 +43,9 @@ def foreign_resources(run: RunManifest) -> set[str] | None:
     Returns None if none of its servers runs.
     """
     if run.all("container") or run.all("network"):  # containers have their own ports and files
-        is_here = sys.platform == "linux" and os.environ.get("DOCKER_HOST", "unix:").startswith("unix:")
-        return set() if is_here else {UNMEASURED}
+        from capsize.cluster.backends.docker_engine import engine_address
+
+        return set() if _is_engine_here(engine_address()) else {UNMEASURED}
     ports = {thing["number"] for thing in run.all("port")}
     folders = tuple(os.path.realpath(thing["path"]) for thing in run.all("folder"))
     resources: set[str] = set()
@@ -63,6 +65,18 @@ def foreign_resources(run: RunManifest) -> set[str] | None:
             paths = [*sockets, *_written_files(process.pid), *_changed_files(process, folders)]
             resources.update(path for path in paths if not path.startswith(folders + NOT_FILES))
     return resources
+
+
+@cache
+def _is_engine_here(address: str) -> bool:
+    """Return whether the engine runs on this kernel. The local socket of Docker Desktop leads into a VM."""
+    from capsize.cluster.backends.docker_engine import connect, docker_errors
+
+    with suppress(BackendError), docker_errors("the engine did not describe itself"):
+        if address.startswith("unix:"):
+            with closing(connect()) as client:
+                return bool(client.info().get("KernelVersion") == os.uname().release)
+    return False
 
 
 def _processes_of_nodes(run: RunManifest) -> Iterator[psutil.Process]:

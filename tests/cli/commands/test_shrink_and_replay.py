@@ -47,7 +47,9 @@ def test_a_simulated_failure_takes_the_same_way(tmp_path, monkeypatch, capsys):
     trial = TOP / "tests" / "golden" / "trials" / "vote.no_fsync.json"
     assert invoke(["simulate", "--trial", str(trial), "--store", "store"]) == 1
     assert invoke(["shrink", "store/latest", "--out", "tests/bug.json"]) == 0
+    (tmp_path / "store/index.html").unlink()  # shrink has written it
     assert invoke(["replay", "tests", "--junit", "junit.xml"]) == 1
+    assert (tmp_path / "store/index.html").is_file()
     assert len(ElementTree.parse("junit.xml").findall(".//failure")) == 1
     capsys.readouterr()
     assert invoke(["replay", "tests/bug.json", "--opt", "mutant=", "--json"]) == 0

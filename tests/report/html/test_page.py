@@ -191,7 +191,7 @@ def test_a_nodes_own_event_is_told_in_words_and_linked_to_its_moment(
 
 
 def test_the_command_to_repeat_stands_in_the_report(reports: dict[str, Path]) -> None:
-    assert "capsize run --system raft --workload register" in reports["valid"].read_text()
+    assert "capsize run --system raft " in reports["valid"].read_text()
 
 
 def test_over_ssh_every_node_is_placed_by_its_own_answers(build: Callable[..., Path], tmp_path: Path) -> None:

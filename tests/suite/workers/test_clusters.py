@@ -95,6 +95,22 @@ def test_a_task_that_cannot_be_sent_stays_in_this_process(monkeypatch: pytest.Mo
         assert workers.size == 1
 
 
+@pytest.mark.parametrize(
+    ("address", "kernel", "is_here"),
+    [
+        ("unix:///a", os.uname().release, True),
+        ("unix:///b", "6.10-linuxkit", False),
+        ("ssh://c", os.uname().release, False),
+    ],
+)
+def test_only_an_engine_on_this_kernel_can_be_measured(monkeypatch, address, kernel, is_here) -> None:
+    engine = SimpleNamespace(info=lambda: {"KernelVersion": kernel}, close=lambda: None)
+    monkeypatch.delenv("DOCKER_HOST", raising=False)
+    monkeypatch.setattr("capsize.cluster.backends.docker_engine.context_address", lambda: address)
+    monkeypatch.setattr("capsize.cluster.backends.docker_engine.connect", lambda: engine)
+    assert (foreign_resources(SimpleNamespace(all=lambda kind: [{}])) == set()) == is_here
+
+
 def test_hosts_serve_one_cluster() -> None:
     assert declared_resource(RunConfig(seed=1, ssh=Ssh(nodes_file="hosts"))) is not None
     assert declared_resource(RunConfig(seed=1)) is None

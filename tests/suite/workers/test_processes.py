@@ -10,7 +10,7 @@ from pathlib import Path
 import psutil
 import pytest
 import worker_tasks
-from worker_tasks import Dies, Endless, Pid, WaitsForSignal
+from worker_tasks import Dies, DiesWithEvidence, Endless, Pid, WaitsForSignal
 
 from capsize.cli import invoke
 from capsize.cluster.agent.polling import wait_until
@@ -45,6 +45,17 @@ def test_the_task_of_a_lost_worker_runs_once_more_and_a_signal_ends_the_others(t
         workers.end("SIGHUP")
         assert [first.result(60), second.result(60)] == ["SIGHUP", "SIGHUP"]
         assert isinstance(third.exception(60), EndedEarly)
+
+
+def test_a_task_that_stores_evidence_is_not_repeated_behind_the_back_of_its_run(tmp_path: Path) -> None:
+    (tmp_path / "a").touch()
+    with open_workers("2") as workers:
+        assert "worker was lost (exit code -9)" in workers.submit(DiesWithEvidence(), tmp_path).result(120)
+
+
+def test_a_number_of_workers_with_thousands_of_digits_is_refused() -> None:
+    with pytest.raises(UsageError, match="--workers"), open_workers("9" * 5000):
+        pass
 
 
 def test_a_task_also_ends_for_a_reason_that_is_no_signal(tmp_path: Path) -> None:

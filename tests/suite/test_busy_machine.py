@@ -1,0 +1,53 @@
+"""A further try may excuse timeouts, but no error of the server's own."""
+
+import pytest
+
+from capsize.history import store
+from capsize.history.columns import History
+from capsize.history.formats.jsonl import write_jsonl
+from capsize.history.operation import Operation
+from capsize.history.verdict import Axis, Finding, Verdict, merge
+from capsize.suite.busy_machine import can_cause_doubts
+
+FINAL, REFUSED = {"final": True}, {"final": True, "refused": True}
+
+
+def can_cause(tmp_path, requests=(), checker="health", axis=Axis.COVERAGE):
+    """Each request has its type, node, error and marks; all are for one key, and follow a read that succeeded."""
+    operations = [
+        Operation(n, f, 0, None, 2 * n, 2 * n + 1, "fail" if error else "ok", node=node, error=error, meta=meta)
+        for n, (f, node, error, meta) in enumerate([("read", "n1", None, {}), *requests])
+    ]
+    write_jsonl(History.of(operations), tmp_path / store.HISTORY)
+    return can_cause_doubts(merge("run", [Verdict(checker, {axis: Finding("unknown", ("a doubt",))})]), tmp_path)
+
+
+@pytest.mark.parametrize(
+    ("requests", "is_excused"),
+    [
+        ([("read", "n1", "timed out", FINAL)], True),
+        ([("read", "n1", "cannot decode", FINAL)], False),
+        ([("read", "n1", "cannot decode", REFUSED)], False),
+        ([("read", "n1", "error 503", FINAL), ("read", "n1", None, FINAL)], True),
+        ([("read", "n1", "error 503", REFUSED), ("read", "n2", None, FINAL)], True),
+        ([("write", "n1", "no leader", {})], True),
+        ([("write", "n1", "the log is corrupt", {})], False),
+        ([("write", "n1", "error 503", {}), ("write", "n1", None, {})], True),
+    ],
+)
+def test_an_error_of_the_server_counts_if_it_lasted(tmp_path, requests, is_excused):
+    assert can_cause(tmp_path, requests) == is_excused
+
+
+@pytest.mark.parametrize(
+    ("checker", "axis", "is_excused"),
+    [
+        ("crashes", Axis.HARNESS, True),
+        ("crashes", Axis.SAFETY, False),
+        ("polled-state", Axis.SAFETY, False),
+        ("readmission", Axis.COVERAGE, False),
+        ("a checker of the user", Axis.COVERAGE, False),
+    ],
+)
+def test_a_suspicion_of_a_bug_is_not_excused(tmp_path, checker, axis, is_excused):
+    assert can_cause(tmp_path, checker=checker, axis=axis) == is_excused
