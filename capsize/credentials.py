@@ -9,42 +9,58 @@ import contextlib
 import io
 import os
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import lru_cache
 from pathlib import Path, PurePath
 from typing import Any
 
 from capsize.errors import UsageError
 from capsize.masking import MASK, add_possible_secret, add_secret, add_secret_between, masked
+from capsize.random_text import SYMBOL, looks_generated
 
 THEN = "then."
 """Before the name of an option, it means the value of `--then`."""
 MAX_FILE_BYTES = 256 << 10
 """Larger files are not searched."""
+MAX_NESTING_VALUE = 100
+"""A longer value without quotes is not searched for further settings, which would take quadratic time."""
 SOURCE_SUFFIXES = (".py", ".js", ".mjs", ".ts", ".go", ".rs", ".java", ".rb", ".c")
 CONFIG_SUFFIXES = (".conf", ".cfg", ".ini", ".env", ".toml", ".yaml", ".yml", ".json", ".properties", ".hcl", ".xml")
 
 _SECRET = re.compile(
-    r".*(password|passwd|passphrase|secret|token|credential|cookie|apikey)|.*(?<!by)pass|secrets|credentials|pwd|pw|psk"
+    r".*(passwords?|passwd|passphrase|passcode|secrets?|token|credentials?|cookie|(api|access|priv|private|secret)key)"
+    r"|.*(?<!by)pass|creds|pwd|pw|psk"
 )
 _KINDS_OF_KEY = {"api", "access", "private", "master", "encryption", "signing", "license", "licence", "auth"}
-_MAYBE_SECRET = re.compile(r"key|.*auth|authorization|bearer|encrypt|signature|salt|licen[cs]e")
+_MAYBE_SECRET = re.compile(r"keys?|tokens|jwt|.*auth|authorization|bearer|encrypt|signature|salt|licen[cs]e")
 """Such a name is often harmless, so its value counts only if it looks generated."""
-_ABOUT_A_SECRET = re.compile(r"file|path|dir|url|name|id|type|mode|method|policy|enabled|ttl|timeout|length|size|m?s")
+_ABOUT_A_SECRET = re.compile(
+    r"file|path|dir|url|name|type|mode|method|policy|enabled|required|ttl|timeout|interval|expiry|lifetime|length|size"
+    r"|count|limit|rate|bucket|shares|threshold|retries|m?s"
+)
+_SWITCH_NAMES = {"use", "allow", "require", "enable", "disable", "skip", "no", "with", "check", "verify", "has", "is"}
 _GENERATED = re.compile(r"(?=.*[\dA-Z])(?=.*[A-Za-z])(?![./~])(?!.*\.[a-z]{2,4}$).{8,}")
 _RANDOM = re.compile(r"(?=.*[A-Z])(?=.*[\d-])\w[\w+=-]{9,}|(?=.*\d)(?=.*[a-z])[a-z\d]{20,}")
 """In an argument, a variable or a configuration file, such a value may be a secret under any name."""
-_NO_VALUE = re.compile(r"(?i)|true|false|on|off|yes|no|none|null|[01]|\*+|\$\w+|\$\(.*|.*\{[\w.:-]*\}.*|<.*>")
-"""A switch, the mask, or a placeholder."""
+_SWITCH = re.compile(r"(?i)true|false|on|off|yes|no|none|null|[01]")
+_NO_VALUE = re.compile(rf"{_SWITCH.pattern}|\**|\$?\{{[\w.:-]*\}}|\$\((cat\b|<).*")
+"""A switch, the mask, or nothing but a placeholder."""
+_QUANTITY = re.compile(r"\d{1,3}[a-z]{,2}")
+_COMMIT = re.compile(r"[\w.+-]*[a-f\d]{7}")
+_CHECKSUM = re.compile(r"sha256[=:][a-fA-F\d]{64}")
 _LOGIN = re.compile(r"""(?P<ssh>ssh)?://(?P<login>[^\s/?#"<>\\]*)@(?!sha256:)""", re.IGNORECASE)
 _PARAMETER = re.compile(
     r"""([?&][\w.-]*(?:token|secret|password|credential|signature|\bsig|api_?key)=)([^\s&#"']+)""", re.IGNORECASE
 )
-_ASSIGNMENT = re.compile(
-    r"""(?<![\w.-])(?=(?P<name>[\w.-]+)(?P<sign>["']?[ \t]*[:=][ \t]*|[ \t]+|>)(?:Bearer |Basic )?"""
-    r"""(?:b?"(?:Bearer |Basic )?(?P<double>[^"\n]*)"|b?'(?P<single>[^'\n]*)'"""
-    r"""|(?P<bare>[^\s"',;&<\[({=][^\s"',;&<]*)))"""
+_NAME = re.compile(
+    r"""(?P<first>^[ \t]*+)?(?<![\w.-])(?P<name>[\w.-]++)(?P<sign>["']?[ \t]*+[:=][ \t]*|[ \t]+|>)""", re.MULTILINE
 )
+_VALUE = re.compile(
+    r"""(?:Bearer |Basic )?(?:b?"(?:Bearer |Basic )?(?P<double>[^"\n]*)"|b?'(?P<single>[^'\n]*)'"""
+    r"""|(?P<bare>[^\s"',;&<\[({=][^\s"',;&<]*))|"""
+)
+_WHOLE_WORD = re.compile(r"""(?!Bearer |Basic )(?=\S*\w)[^\s"']*[^\s"',;](?=[,;]?(\s|$))""")
+"""The value of a setting that begins a line may contain what separates settings elsewhere."""
 _PRIVATE_KEY = re.compile(r"-----BEGIN [A-Z ]*PRIVATE KEY-----(.*?)-----END", re.DOTALL)
 
 _given: dict[tuple[str, str], str] = {}
@@ -61,21 +77,27 @@ def is_secret(name: str, value: str) -> bool:
     (False, False, False, False)
     """
     words = _words(name)
-    if not words or name == "PWD" or _NO_VALUE.fullmatch(value) or _ABOUT_A_SECRET.fullmatch(words[-1]):
+    is_variable = value.startswith("$") and value[1:] in os.environ
+    if not words or name == "PWD" or is_variable or _NO_VALUE.fullmatch(value):
         return False
-    if _SECRET.fullmatch(words[-1]) or (words[-1] == "key" and not _KINDS_OF_KEY.isdisjoint(words)):
-        return True
-    if any(map(_SECRET.fullmatch, words)):
-        return not value[0].isdecimal() or _GENERATED.fullmatch(value) is not None
+    if _names_secret(name):
+        return not _QUANTITY.fullmatch(value) or words[-1] in ("key", "id") or bool(_SECRET.fullmatch(words[-1]))
     return _MAYBE_SECRET.fullmatch(words[-1]) is not None and _GENERATED.fullmatch(value) is not None
 
 
 def note_options(options: Mapping[str, object], prefix: str = "") -> None:
-    """Note the secrets in the options of a system. `prefix` is `THEN` for those of an upgrade."""
-    note_settings(options, Path())
+    """Note the secrets in options that the user gave, also for `with_secrets`. `prefix` is `THEN` for an upgrade."""
+    note_option_values(options)
     for name, value in options.items():
         if (stored := stored_option(name, value)) != str(value):
             _given[prefix + name, stored] = str(value)
+
+
+def note_option_values(options: Mapping[str, object]) -> None:
+    """Note the secrets in the options of a system."""
+    note_settings(options, Path())
+    for name, value in options.items():
+        _note_option(name, str(value))
 
 
 def note_settings(settings: object, folder: Path | None = None, name: str = "") -> None:
@@ -86,7 +108,7 @@ def note_settings(settings: object, folder: Path | None = None, name: str = "") 
     elif isinstance(settings, list | tuple):
         flag = ""
         for word in settings:
-            note_settings(word, folder, flag)
+            note_settings(word, folder, "" if str(word).startswith("--") else flag)
             flag = word if isinstance(word, str) and re.fullmatch(r"--?[\w.-]+", word) else ""
     elif isinstance(settings, str | int):
         value = str(settings)
@@ -95,7 +117,7 @@ def note_settings(settings: object, folder: Path | None = None, name: str = "") 
             note_settings(rest, folder, flag)
         if folder is not None and os.path.isfile(folder / value):  # noqa: PTH113 (the name may be too long)
             note_file(folder / value, name)
-        elif not value.startswith("--"):
+        else:
             _note_setting(name, value)
         _note_text(value)
 
@@ -127,7 +149,7 @@ def note_content(content: bytes, path: str, name: str = "") -> None:
             _note_setting(each, text)
     _note_text(text, is_source=file.suffix in SOURCE_SUFFIXES)
     if file.name.endswith(CONFIG_SUFFIXES):
-        _note_random(match["double"] or match["single"] or match["bare"] or "" for match in _ASSIGNMENT.finditer(text))
+        _note_random(value["double"] or value["single"] or value["bare"] or "" for _, value in _assignments(text))
 
 
 def note_archive(archive: bytes, path: str) -> None:
@@ -164,6 +186,52 @@ def note_urls(texts: Iterable[str]) -> None:
                 add_secret(value, start[1:-1])
 
 
+@lru_cache(maxsize=1024)
+def _note_option(name: str, value: str) -> None:
+    """Note any value under a secret name, and what looks generated under any name. An option is no template."""
+    is_switch = _SWITCH.fullmatch(value) and not _SWITCH_NAMES.isdisjoint(_words(name))
+    if _names_secret(name) and value.strip("*") and not is_switch and not os.path.isfile(value):  # noqa: PTH113
+        add_secret(value, _ending(name))
+    for part in _generated_parts(_CHECKSUM.sub("", value)):
+        if name.removeprefix(THEN) != "version" or not _COMMIT.fullmatch(part):  # a report must say what it tested
+            add_secret(part, _ending(name))
+
+
+def _generated_parts(value: str) -> Iterator[str]:
+    """Yield what looks generated in a value, which may also be a list, a command or a URL. Paths do not count."""
+    for word in value.split():
+        if "://" in word and not word.startswith("file:"):
+            parts = re.findall(r"[\w.%+-]+", without_credentials(word))
+        else:
+            parts = re.findall(r"[\w.~+/-]+(?:=+(?![\w.~+/-]))?", word)
+            if SYMBOL.search(word):
+                parts.append(word)
+        yield from (part for part in parts if looks_generated(part) and not _is_path(part))
+
+
+def _is_path(text: str) -> bool:
+    top = re.match(r"/?[^/]*", text)
+    return top is not None and (top[0] == "~" or os.path.exists(top[0]))  # noqa: PTH110 (the name may be too long)
+
+
+def _names_secret(name: str) -> bool:
+    words = _words(name)
+    if not words or _ABOUT_A_SECRET.fullmatch(words[-1]):
+        return False
+    return any(map(_SECRET.fullmatch, words)) or (words[-1] == "key" and not _KINDS_OF_KEY.isdisjoint(words))
+
+
+def _ending(name: str) -> str:
+    """Return the end of a name, which other spellings of the setting keep.
+
+    >>> _ending("--db-password"), _ending("vault.secret_id"), _ending("api_key")
+    ('password', 'secret_id', 'key')
+    """
+    parts = list(re.finditer(r"[^_.-]+", name))
+    secret = [part for part in parts if any(map(_SECRET.fullmatch, _words(part[0])))]
+    return name[(secret or parts)[-1].start() :] if parts else name
+
+
 def _note_random(values: Iterable[str]) -> None:
     for value in filter(_RANDOM.fullmatch, values):
         add_possible_secret(value)
@@ -183,7 +251,7 @@ def _is_configuration(file: PurePath) -> bool:
 @lru_cache(maxsize=4096)
 def _note_setting(name: str, value: str) -> None:
     if is_secret(name, value):
-        add_secret(value, re.split(r"[_.-]", name.strip("_.-"))[-1])
+        add_secret(value, _ending(name))
         if token := re.fullmatch(r"(?:Bearer|Basic) (\S+)", value):
             add_secret(token[1])
 
@@ -195,14 +263,24 @@ def _note_text(text: str, *, is_source: bool = False) -> None:
     for key in _PRIVATE_KEY.findall(text):
         for line in key.replace("\\n", "\n").split():
             add_secret(line)
-    for match in _ASSIGNMENT.finditer(text):
-        name, value = match["name"], match["double"] or match["single"] or (None if is_source else match["bare"])
-        if value is None or value.startswith("--") or os.path.isfile(value):  # noqa: PTH113
+    for setting, match in _assignments(text):
+        name, quoted, is_first = setting["name"], match["double"] or match["single"], setting["first"] is not None
+        if setting["sign"].isspace() and not name.startswith("-") and not is_first:  # a word of a sentence
             continue
-        line_start = text.rfind("\n", 0, match.start()) + 1
-        is_prose = match["sign"].isspace() and not name.startswith("-") and text[line_start : match.start()].strip()
-        if not is_prose:
-            _note_setting(name, value)
+        values = [quoted] if quoted or is_source else [match["bare"]]
+        if is_first and not is_source and (word := _WHOLE_WORD.match(text, setting.end())):
+            values.append(word[0])
+        for value in values:
+            if value and is_secret(name, value) and not value.startswith("--") and not os.path.isfile(value):  # noqa: PTH113
+                _note_setting(name, value)
+
+
+def _assignments(text: str) -> Iterator[tuple[re.Match[str], re.Match[str]]]:
+    """Yield each name in `text` with the value after it."""
+    position = 0
+    while (name := _NAME.search(text, position)) and (value := _VALUE.match(text, name.end())):
+        yield name, value
+        position = value.end() if len(value["bare"] or "") > MAX_NESTING_VALUE else name.end()
 
 
 # -- stored options ------------------------------------------------------------------------------------------------
@@ -228,9 +306,13 @@ def is_stored_as(name: str, given: str, stored: object) -> bool:
 
 
 def lacking(options: Mapping[str, object]) -> list[str]:
-    """Return the options that must be given again. The URL of a `version` names a download, which may be cached."""
+    """Return the options that must be given again. A `version` needs no login: its download may be cached."""
     stored = {name: stored_option(name, value) for name, value in options.items()}
-    return [name for name, value in stored.items() if name.removeprefix(THEN) != "version" and is_masked(value)]
+    return [
+        name
+        for name, value in stored.items()
+        if is_masked(without_credentials(value) if name.removeprefix(THEN) == "version" else value)
+    ]
 
 
 def refuse_masked(options: Mapping[str, object]) -> None:

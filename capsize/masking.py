@@ -8,12 +8,18 @@ import binascii
 import json
 import re
 import threading
-from collections.abc import Container, Iterable
+from collections.abc import Container, Iterable, Iterator
 from enum import IntEnum
 from typing import NamedTuple
 
 MASK = "***"
 MIN_LENGTH = 6
+HEAD = 6
+"""The first characters of a secret, by which it is looked up."""
+MAX_SEARCHES = 64
+"""So many searches for one head cost as much as a look-up at each position of the text."""
+MAX_BEFORE = 200
+"""How far before a value its name is looked for."""
 _ORDINARY = re.compile(r"[\d.:-]+|(?=.{,15}$)[A-Za-z][a-z]*([ _-][a-z]+)?")
 """A number, or one or two plain words."""
 _ASSIGNS = r"""(?:\\?["']?\s*[:=,]\s*\\?["']|\s*[:=]\s*|\s+'?|>)"""
@@ -24,11 +30,13 @@ class Reach(IntEnum):
     """Where a value is masked. Each member includes the later ones."""
 
     EVERYWHERE = 0
-    """Also in histories, traces and the nodes' data: the value occurs nowhere by chance."""
+    """The value occurs nowhere by chance."""
     NAMED = 1
     """After its name, as in `password=1234`."""
-    PROSE = 2
-    """As a word of a log or an error message."""
+    WORD = 2
+    """As a whole word of a server's answer or data."""
+    PROSE = 3
+    """In a log or an error message: also values that only may be secret."""
 
 
 class _Rule(NamedTuple):
@@ -43,10 +51,14 @@ class _Rule(NamedTuple):
 
 
 _lock = threading.Lock()
-_rules: list[_Rule] = []
-"""The longest first. It is replaced, not changed, because other threads read it."""
+_rules: dict[str, frozenset[_Rule]] = {}
+"""By spelling. Other threads read both tables without the lock, so their sets are replaced, not changed."""
+_lengths: dict[str, frozenset[int]] = {}
+"""A head -> the lengths of the spellings that begin with it."""
+_head_sizes: set[int] = set()
 _public = {"capsize"}
 _choices: set[str] = set()
+_workload_sources: set[str] = set()
 
 
 def add_secret(value: str, name: str = "") -> None:
@@ -57,7 +69,7 @@ def add_secret(value: str, name: str = "") -> None:
         if not is_ordinary:
             rules.append(_Rule(value, spelling, Reach.EVERYWHERE))
         elif len(value) >= MIN_LENGTH:
-            rules.append(_Rule(value, spelling, Reach.PROSE, r"(?<![A-Za-z0-9])", r"(?![A-Za-z0-9])"))
+            rules.append(_Rule(value, spelling, Reach.WORD, r"(?<![A-Za-z0-9])", r"(?![A-Za-z0-9])"))
         if name:
             rules.append(_Rule(value, spelling, Reach.NAMED, f"(?i:{re.escape(name)}){_ASSIGNS}", r"(?![\w-])"))
     if len(value) >= MIN_LENGTH:
@@ -86,19 +98,30 @@ def add_choices(values: Iterable[str]) -> None:
     _choices.update(values)
 
 
+def add_workload_source(text: str) -> None:
+    """Keep the plain words of this text in answers and data: the workload may expect them."""
+    _workload_sources.add(text.lower())
+
+
 def masked(text: str, reach: Reach = Reach.NAMED, *, keep_length: bool = False, but: Container[str] = ()) -> str:
-    """Return `text` with the mask in the place of each known secret, `but` these."""
-    for rule in _rules:
-        if rule.reach > reach or rule.spelling not in text or rule.value in _choices or rule.value in but:
+    """Return `text` with the mask in the place of each known secret, `but` these.
+
+    Cost: linear in the text, however many secrets there are.
+    """
+    spans: list[list[int]] = []
+    for start, end in sorted(_occurrences(text)):
+        if not any(_applies(rule, reach, text, start) and rule.value not in but for rule in _rules[text[start:end]]):
             continue
-        if rule.reach != Reach.NAMED and any(rule.value in name for name in tuple(_public)):
-            continue
-        mask = "*" * len(rule.spelling) if keep_length else MASK
-        if rule.before:
-            text = re.sub(f"({rule.before}){re.escape(rule.spelling)}(?={rule.after})", rf"\g<1>{mask}", text)
+        if spans and start < spans[-1][1]:
+            spans[-1][1] = max(spans[-1][1], end)
         else:
-            text = text.replace(rule.spelling, mask)
-    return text
+            spans.append([start, end])
+    parts: list[str] = []
+    done = 0
+    for start, end in spans:
+        parts += [text[done:start], "*" * (end - start) if keep_length else MASK]
+        done = end
+    return "".join([*parts, text[done:]])
 
 
 def masked_bytes(data: bytes, reach: Reach, *, but: Container[str] = ()) -> bytes:
@@ -110,13 +133,48 @@ def masked_bytes(data: bytes, reach: Reach, *, but: Container[str] = ()) -> byte
 
 def secrets_in(data: bytes) -> set[str]:
     """Return the known secrets that occur in `data`."""
-    text = data.decode("latin-1")
-    return {rule.value for rule in _rules if rule.spelling in text}
+    text = data.decode("latin-1") if _rules else ""
+    return {rule.value for start, end in _occurrences(text) for rule in _rules[text[start:end]]}
 
 
 def has_secrets() -> bool:
     """Return whether there is anything to mask."""
     return bool(_rules)
+
+
+def _occurrences(text: str) -> Iterator[tuple[int, int]]:
+    """Yield the start and the end of each spelling in `text`."""
+    for start, head in _heads_in(text):
+        for length in _lengths[head]:
+            if start + length <= len(text) and text[start : start + length] in _rules:
+                yield start, start + length
+
+
+def _heads_in(text: str) -> Iterator[tuple[int, str]]:
+    if len(_lengths) <= MAX_SEARCHES:
+        for head in tuple(_lengths):
+            start = -1
+            while (start := text.find(head, start + 1)) >= 0:
+                yield start, head
+    else:
+        for size in tuple(_head_sizes):
+            for start in range(len(text) - size + 1):
+                if (head := text[start : start + size]) in _lengths:
+                    yield start, head
+
+
+def _applies(rule: _Rule, reach: Reach, text: str, start: int) -> bool:
+    """Return whether `rule` masks its spelling at this position."""
+    if rule.reach > reach or rule.value in _choices:
+        return False
+    if rule.reach != Reach.NAMED and any(rule.value in name for name in tuple(_public)):
+        return False
+    if rule.reach == reach == Reach.WORD and any(rule.value.lower() in each for each in tuple(_workload_sources)):
+        return False
+    return bool(
+        re.compile(rule.after).match(text, start + len(rule.spelling))
+        and (not rule.before or re.compile(rf"{rule.before}\Z").search(text, max(0, start - MAX_BEFORE), start))
+    )
 
 
 def _spellings(value: str) -> set[str]:
@@ -143,7 +201,9 @@ def _spellings(value: str) -> set[str]:
 
 
 def _add(rules: list[_Rule]) -> None:
-    global _rules
     with _lock:
-        if not set(rules).issubset(_rules):
-            _rules = sorted({*_rules, *rules}, key=lambda rule: (-len(rule.spelling), rule))
+        for rule in rules:
+            if head := rule.spelling[:HEAD]:
+                _rules[rule.spelling] = _rules.get(rule.spelling, frozenset[_Rule]()) | {rule}
+                _lengths[head] = _lengths.get(head, frozenset[int]()) | {len(rule.spelling)}
+                _head_sizes.add(len(head))

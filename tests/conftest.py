@@ -204,10 +204,10 @@ def forget_secrets() -> Iterator[Callable[[], None]]:
     """Yield a function after which this process knows no secret, like a new one. It runs around the test, too."""
 
     def forget() -> None:
-        masking._rules = []
-        for known in (credentials._given, masking._choices):
+        tables = (masking._lengths, masking._head_sizes, masking._rules)
+        for known in (*tables, credentials._given, masking._choices, masking._workload_sources):
             known.clear()
-        for cached in (credentials._note_setting, credentials._note_text):
+        for cached in (credentials._note_option, credentials._note_setting, credentials._note_text):
             cached.cache_clear()
 
     forget()

@@ -18,13 +18,13 @@ from capsize import credentials
 from capsize.cluster.containers.container import read_container
 from capsize.cluster.containers.mounted_files import HostFiles
 from capsize.cluster.loading.find import make
-from capsize.config import RunConfig
-from capsize.errors import AdapterError
+from capsize.config import RunConfig, parse_options
+from capsize.errors import AdapterError, UsageError
 from capsize.history import masked_files, store
 from capsize.history.clock import MonotonicClock
 from capsize.history.operation import Invocation
 from capsize.history.recorder import Recorder
-from capsize.masking import Reach, masked
+from capsize.masking import Reach, add_workload_source, masked
 from capsize.report.github_summary import markdown
 from capsize.text.formatting import visible
 
@@ -38,13 +38,22 @@ files = ["talkative_server.py", "server.yaml"]
 ports = ["client"]
 build = "API_TOKEN=PLANTED-build true"
 setup = ["true", "--password", "PLANTED-setup"]
-options = {password = "", source = "", admin = "", flags = "", api_key = "PLANTED-default", secret = ""}
+
+[options]
+password = ""
+source = ""
+admin = ""
+flags = ""
+api_key = "PLANTED-default"
+secret = ""
+secret_id = ""
+pat = ""
 
 [node]
 command = [
   "{python}", "{install}/talkative_server.py", "server", "{port.client}", "{data}", "--token", "PLANTED-argument",
   "--secret=PLANTED-flag", "{option.password}", "{option.source}", "{option.flags}", "{option.api_key}",
-  "{option.secret}",
+  "{option.secret}", "{option.secret_id}", "{option.pat}",
 ]
 each_peer = ["{peer.client}"]
 env = {ADMIN_PASSWORD = "PLANTED-env", PGPASSWORD = "{option.admin}", DB = "db://me:PLANTED-login@local"}
@@ -72,9 +81,11 @@ TOKEN = "PLANTED-source"
     "login.txt": "PLANTED-file\n",
 }
 OPTIONS = [
-    *("--opt", "password=PLANTED-<option> 'é\"\\"),
+    *("--opt", "password=$PLANTED-<option> 'é\"\\"),
     *("--opt", "source=https://me:PLANTED-url@example.invalid/a?token=PLANTED-query"),
     *("--opt", "admin=PLANTED-through-env"),
+    *("--opt", "secret_id=PLANTED-id"),
+    *("--opt", "pat=PLANTED_R8kq2LmZ7xWc4VtB9nYd"),
     *("--opt", "flags=--passphrase=PLANTED-inside"),
 ]
 RUN = "--backend local --disk plain --nodes 1 --time-limit 2 --rate 30"
@@ -220,3 +231,92 @@ def test_the_variables_of_a_container_are_searched():
     facts = {"Name": "/kv1", "Config": config, "HostConfig": {}, "Mounts": [], "NetworkSettings": {"Networks": {}}}
     read_container("kv1", facts, HostFiles([]))
     assert masked("PLANTED1") == "***"
+
+
+def stored_options(folder, options):
+    pairs = [f"{name}={value}" for name, value in options.items()]
+    config = RunConfig(seed=1, options=parse_options(pairs))
+    store.write_json(folder / "run.json", {"options": dict(config.options)})
+    return store.read_json(folder / "run.json")["options"], config.command()
+
+
+@pytest.mark.parametrize("name", ["password", "secret_id", "adminToken", "password_admin", "accesskey"])
+@pytest.mark.parametrize(
+    "value",
+    ["$uperS3cret9", "$HOME", "<hunter2>", "a{b}c-hunter", "{x}", "$(id)", "--hunter2", "none", "0", "123", "a b\nc"],
+)
+def test_an_option_with_a_secret_name_is_masked_whatever_its_value(name, value, tmp_path):
+    options, command = stored_options(tmp_path, {name: value})
+    assert (options, f"--opt '{name}=***'" in command) == ({name: "***"}, True)
+
+
+@pytest.mark.parametrize(
+    ("value", "stored"),
+    [
+        ("ghp_R8kq2LmZ7xWc4VtB9nYd3HsJ6fPa1GeU5oXi", "***"),
+        ("3f2b8c1e-9d4a-4b7f-a6c5-0e1d2f3a4b5c", "***"),
+        ("wJalrXUtnFEMI/K7MDENG/bPxRfiCY8kq2LmZ7xW", "***"),
+        ("pUqJrVyVRj5jsiYEkM/tFQ==", "***"),
+        ("x7$Kq9!2Lm#Zp0", "***"),
+        ("--fast --join Tk8vN3qWz5Ls", "--fast --join ***"),
+        ("a=1,b=Tk8vN3qWz5Ls", "a=1,b=***"),
+        ("https://example.invalid/hooks/Tk8vN3qWz5Ls", "https://example.invalid/hooks/***"),
+    ],
+)
+def test_what_looks_generated_is_masked_in_any_option_and_is_asked_for_again(value, stored, tmp_path):
+    options, command = stored_options(tmp_path, {"extra": value})
+    assert (options, value in command) == ({"extra": stored}, False)
+    assert credentials.with_secrets(options) == {"extra": value}
+    with pytest.raises(UsageError, match="pass --opt extra=…"):
+        parse_options([f"extra={stored}"])
+
+
+def test_options_that_describe_the_test_stay(tmp_path):
+    options = {
+        "version": "9f86d081884c7d659a2feaa0c55ad015a3bf4f1b",
+        "source": f"https://example.invalid/etcd-v3.6.17-linux-amd64.tar.gz#sha256={'9f86d081' * 8}",
+        "bin": str(tmp_path / "x8f3k2m9q1z7w5v4/server"),
+        "properties": "preAllocSize=64,snapCount=100",
+        "use_token": "true",
+        "token_ttl": "5s",
+    }
+    assert stored_options(tmp_path, options)[0] == options
+
+
+def test_a_version_is_asked_for_again_if_more_than_its_login_is_masked():
+    with pytest.raises(UsageError, match="--opt version=…"):
+        credentials.refuse_masked({"version": "https://example.invalid/***/a.tgz"})
+
+
+@pytest.mark.parametrize("secret", ["$uperS3cret9", "<Hunter2>", "Hun&ter;2x", "Hun{t}er2"])
+def test_odd_passwords_are_found_in_variables_arguments_and_files(secret, forget_secrets):
+    for note in (
+        lambda: credentials.note_command(["server"], {"PASSWORD": secret}),
+        lambda: credentials.note_command(["server", "--password", secret], {}),
+        lambda: credentials.note_content(f"port = 1\n  password = {secret}\n".encode(), "kv.conf"),
+    ):
+        forget_secrets()
+        note()
+        assert masked(f"it is {secret}") == "it is ***"
+
+
+def test_a_plain_word_is_masked_in_answers_unless_the_workload_may_expect_it(tmp_path):
+    credentials.note_settings({"password": "swordfish", "token": "granted", "secret": "result"})
+    add_workload_source('def lock(self): return "granted"')
+    recorder, read = Recorder(tmp_path / "h.jsonl", MonotonicClock()), Invocation("read", 1, None)
+    recorder.invoke(0, read, "n1")
+    recorder.complete(0, read, "n1", "ok", result={"login": ["me swordfish"], "state": "granted"})
+    recorder.close()
+    answer = json.loads((tmp_path / "h.jsonl").read_text().splitlines()[-1])["result"]
+    assert answer == {"login": ["me *********"], "state": "granted"}
+
+
+def test_a_plain_word_is_masked_in_the_data_and_in_the_names_of_its_files(tmp_path):
+    credentials.note_settings({"password": "swordfish"})
+    (tmp_path / "data/swordfish").mkdir(parents=True)
+    (tmp_path / "data/swordfish/wal").write_bytes(b"\0swordfish\0")
+    with tarfile.open(tmp_path / "n1.tar.gz", "w:gz") as tar:
+        tar.add(tmp_path / "data", "n1")
+    masked_files.mask_files(tmp_path / "n1.tar.gz")
+    with tarfile.open(tmp_path / "n1.tar.gz") as tar:
+        assert tar.extractfile("n1/***/wal").read() == b"\0*********\0"

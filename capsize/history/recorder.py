@@ -5,6 +5,7 @@ be too wide, which never makes a correct history look wrong.
 """
 
 import errno
+import json
 import os
 import threading
 from collections import Counter
@@ -122,10 +123,22 @@ class Recorder:
         event["time_ns"] = self._time_ns = now_ns if now_ns > self._time_ns else self._time_ns + 1
         event["index"] = self._index
         line = dump_json(event)
-        if event["type"] == "invoke":
-            self._sent |= secrets_in(line)
-        self._write(masked_bytes(line, Reach.EVERYWHERE, but=self._sent) + b"\n")
+        if secrets := secrets_in(line) - self._sent:
+            if event["type"] == "invoke":
+                self._sent |= secrets
+            stored = json.loads(line)
+            stored |= {key: self._masked(stored[key]) for key in ("result", "meta") if key in stored}
+            line = masked_bytes(dump_json(stored), Reach.NAMED, but=self._sent)
+        self._write(line + b"\n")
         self._index += 1
+
+    def _masked(self, answer: Any) -> Any:
+        """Return an answer without secret words in its texts. The names of its fields stay."""
+        if isinstance(answer, Mapping):
+            return {key: self._masked(value) for key, value in answer.items()}
+        if isinstance(answer, list):
+            return [self._masked(item) for item in answer]
+        return masked(answer, Reach.WORD, keep_length=True, but=self._sent) if isinstance(answer, str) else answer
 
     def _write(self, line: bytes) -> None:
         if self.failure is not None:

@@ -10,6 +10,7 @@ from dataclasses import fields, replace
 from typing import Any
 
 from capsize.checker.liveness.limits import PARTIAL_PARTITION, STALLED_DISK
+from capsize.credentials import note_option_values
 from capsize.errors import no_such
 from capsize.nemesis.faults import FAULTS as FAULT_CLASSES
 from capsize.nemesis.faults.clock import RateTime
@@ -217,6 +218,7 @@ def _retry_options(rng: random.Random, words: Sequence[str]) -> dict[str, Any]:
 
 def settings_from(seed: int, options: Mapping[str, Any], schedule: Schedule) -> Settings:
     """Return the settings of a run from its stored options. Raises UsageError for an unknown drill."""
+    note_option_values(options.get("options", {}))  # a worker has not seen the command line
     for name, _ in options.get("drills", ()):
         if name not in DRILLS:
             raise no_such("drill", name, DRILLS)

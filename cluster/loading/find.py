@@ -11,7 +11,7 @@ from pathlib import Path
 from capsize.cluster.loading.guard import guard
 from capsize.cluster.loading.installed import installed_systems, load_checked, load_system
 from capsize.cluster.system import System
-from capsize.credentials import note_file, note_settings
+from capsize.credentials import note_file, note_option_values, note_settings
 from capsize.errors import AdapterError, CapsizeError, in_words, no_such
 from capsize.masking import add_choices, add_public
 
@@ -52,7 +52,7 @@ def _note_secrets(cls: type[System], options: Mapping[str, str]) -> None:
     """Note the secrets in the options, in the adapter's source, and in the variables that its programs inherit."""
     add_public([str(Path.cwd())])
     add_choices(str(value) for values in cls.drawn.values() if len(values) > 1 for value in values)
-    note_settings(options, Path())
+    note_option_values(options)
     note_settings(os.environ)
     for base in cls.__mro__:
         file = getattr(sys.modules.get(base.__module__), "__file__", None)

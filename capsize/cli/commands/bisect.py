@@ -26,7 +26,7 @@ from capsize.finding.replay import with_changes
 from capsize.finding.reproducer import RealReproducer
 from capsize.finding.sources import read_finding
 from capsize.history import store as files
-from capsize.masking import masked
+from capsize.masking import add_choices, masked
 from capsize.run.interrupts import interruptible
 from capsize.run.plan.upgrade import option_value
 from capsize.suite.workers import open_workers
@@ -68,6 +68,7 @@ def bisect(
 
     Exit code 2 means that no older or no newer version could be tested, or that the bug did not reproduce.
     """
+    add_choices(versions)
     finding, root = with_changes(read_finding(path), None, parse_options(opt), None), store.resolve()
     reproducer = finding.reproducer
     if not isinstance(reproducer, RealReproducer):

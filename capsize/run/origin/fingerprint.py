@@ -33,10 +33,10 @@ def fingerprint_of_cluster(cluster: Cluster, workload: object = None) -> str:
     paths = {path for node in cluster.nodes for path in node.uploaded}
     if not isinstance(cluster.system, Maelstrom | RunsImages):  # their nodes run a launcher of capsize
         paths.update(path for node in cluster.nodes for path in _files_of_node(node))
-    paths.update(_files_of_class(type(workload)))
+    paths.update(files_of_class(type(workload)))
     texts: list[str] = []
     for system in filter(None, (cluster.system, cluster.then)):
-        paths.update(_files_of_class(type(system)))
+        paths.update(files_of_class(type(system)))
         if isinstance(system, RunsImages):
             texts += system.image_digests()
         elif system.image:  # its tag stays when it is rebuilt
@@ -93,7 +93,7 @@ def _files_of_node(node: Node) -> Iterator[Path]:
         yield from (file for file in files if not file.is_relative_to(node.root))
 
 
-def _files_of_class(own: type) -> Iterator[Path]:
+def files_of_class(own: type) -> Iterator[Path]:
     """Yield the user's files that define a class or its bases, with their modules."""
     for cls in own.__mro__:
         if cls.__module__.partition(".")[0] not in {"capsize", *sys.stdlib_module_names}:

@@ -1,6 +1,7 @@
 """The folder of a run in the store, with its run.json and schedule.json."""
 
 import contextlib
+import inspect
 import itertools
 import os
 import threading
@@ -17,10 +18,11 @@ from capsize.errors import CapsizeError, Refused, StoreError, UsageError, in_wor
 from capsize.history import store
 from capsize.history.clock import wall_offset_ns
 from capsize.history.versions import VERSIONS
+from capsize.masking import add_workload_source
 from capsize.nemesis.faults import FAULTS
 from capsize.nemesis.schedule import Schedule
 from capsize.run.monitors.machine_watch import is_full
-from capsize.run.origin.fingerprint import fingerprint_of_cluster
+from capsize.run.origin.fingerprint import files_of_class, fingerprint_of_cluster
 from capsize.run.origin.provenance import origin, product, tested_program, users_program
 from capsize.run.phases.teardown import dump_logs
 from capsize.run.plan.missing_hooks import is_users_own, missing_hooks, needs_changed_code
@@ -30,6 +32,7 @@ from capsize.run.plan.rare_states import find_unreached, list_reachable_states
 from capsize.run.plan.requirements import refused_while_running
 from capsize.run.plan.setup import LastCheck
 from capsize.run.plan.upgrade import option_value
+from capsize.workloads import Workload
 
 _numbers = itertools.count(1)
 
@@ -67,6 +70,7 @@ class RunRecord:
         }
         """The content of run.json."""
         self._lock = threading.RLock()
+        _note_expected_words(plan.workload)
 
     def update(self, **values: Any) -> None:
         """Set these keys, and write run.json."""
@@ -164,6 +168,14 @@ class RunRecord:
         else:
             with contextlib.suppress(StoreError):  # the user sees the first error
                 self.update(error=str(error) if isinstance(error, CapsizeError) else in_words(error))
+
+
+def _note_expected_words(workload: Workload) -> None:
+    """Keep a password such as `locked` from masking an answer that the workload or its model expects."""
+    with contextlib.suppress(OSError, TypeError):  # a class may have no file
+        for file in files_of_class(type(workload)):
+            add_workload_source(file.read_text(errors="replace"))
+        add_workload_source(Path(inspect.getfile(workload.model or type(workload))).read_text(errors="replace"))
 
 
 def _describe_upgraded(plan: RunPlan) -> dict[str, Any] | None:
