@@ -140,6 +140,12 @@ class Combination(NamedTuple):
             return True
         return False if self.who == "leader" and self.away in CUT_OFF else None
 
+    @property
+    def is_varied(self) -> bool:
+        """Whether it is about the state that the node rebuilds, and not only about its log or its files."""
+        rebuilds = self.meanwhile == "snapshot" or self.away == "killed" or self.who == "joined"
+        return self.meanwhile in ("rare", "emptying") or (rebuilds and self.back == "plain" and self.then != "votes")
+
     def says(self) -> str:
         """Return its description.
 

@@ -34,6 +34,8 @@ class Scenario(Momentary):
     """The size of the smallest cluster in which it can be played."""
     snapshots: ClassVar[bool | None] = None
     """True if it needs snapshots, False if they can hide what it looks for, and None if they do not matter."""
+    is_varied: ClassVar[bool] = False
+    """Whether its objects get long, varied sequences, which pay where a node rebuilds its state. Else it is brief."""
     request_ids: ClassVar[bool] = False
     """Whether it needs a server that recognises request ids."""
     faults: ClassVar[tuple[str, ...]] = ()
@@ -128,6 +130,7 @@ def _generated(
         *dict.fromkeys(fault for value in values for fault in value.faults),
         nodes=combination.nodes,
         snapshots=combination.snapshots,
+        is_varied=combination.is_varied,
         takes_quorum=any(value.takes_quorum for value in values),
         about={"leader": "leader", "founder": "first"}.get(combination.who, "follower"),
         parts=combination,
@@ -137,8 +140,17 @@ def _generated(
 
 SCENARIOS: Mapping[str, type[Scenario]] = dict(
     [
-        _scenario("no-fault", "Send long, varied sequences, and requests that collide", hooks=(), nodes=1, about="all"),
-        _scenario("restart", "Let a node replay its log, and then lead", "kill", nodes=1, snapshots=False),
+        _scenario(
+            "no-fault",
+            "Send long, varied sequences, and requests that collide",
+            hooks=(),
+            nodes=1,
+            about="all",
+            is_varied=True,
+        ),
+        _scenario(
+            "restart", "Let a node replay its log, and then lead", "kill", nodes=1, snapshots=False, is_varied=True
+        ),
         _scenario(
             "restart:power",
             "Cut the power of all nodes during writes, several times",
@@ -146,6 +158,7 @@ SCENARIOS: Mapping[str, type[Scenario]] = dict(
             hooks=(),
             about="all",
             nodes=1,
+            is_varied=True,
             takes_quorum=True,
         ),
         _scenario("new-leader", "Ask a new leader about entries whose commit it does not know", "partition"),
@@ -173,6 +186,7 @@ SCENARIOS: Mapping[str, type[Scenario]] = dict(
             "kill",
             nodes=1,
             snapshots=True,
+            is_varied=True,
         ),
         _scenario(
             "resent-commands",
@@ -187,6 +201,7 @@ SCENARIOS: Mapping[str, type[Scenario]] = dict(
             "second-term",
             "Let a former leader follow while objects change, and lead again",
             snapshots=False,
+            is_varied=True,
             about="leader",
         ),
         _generated(
@@ -255,6 +270,7 @@ SCENARIOS: Mapping[str, type[Scenario]] = dict(
             "Let an empty node start for the first time while there is no leader, and join by a snapshot",
             *JOINING,
             snapshots=True,
+            is_varied=True,
             takes_quorum=True,
         ),
         _scenario(
@@ -262,6 +278,7 @@ SCENARIOS: Mapping[str, type[Scenario]] = dict(
             "Replace a dead member by an empty node, which replays the log",
             *JOINING,
             snapshots=False,
+            is_varied=True,
             takes_quorum=True,
         ),
         _scenario(
@@ -488,7 +505,7 @@ def built_in_scenario(name: str) -> type[Scenario] | None:
 @cache
 def users_scenario(name: str, function: Callable[..., object]) -> type[Scenario]:
     """Return the `Scenario` class for a user's function. `name` has the form module:function."""
-    return _kind(name, function.__doc__ or "", function=staticmethod(function))
+    return _kind(name, function.__doc__ or "", function=staticmethod(function), is_varied=True)
 
 
 def _by_name(name: str, target: Target) -> Scenario:

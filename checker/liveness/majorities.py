@@ -179,7 +179,7 @@ class Majorities:
             return False
         heard_ns = {node: self._heard_ns(node, leader, start_ns) for node in period.majority}
         ahead = candidates.may_be_ahead(heard_ns, start_ns, end_ns)
-        return not self.roster.is_majority(set(period.majority) - ahead, start_ns)
+        return bool(ahead) and not self.roster.is_majority(set(period.majority) - ahead, start_ns)
 
     def _heard_ns(self, node: str, leader: str, time_ns: int) -> int:
         """Return the last moment up to `time_ns` at which the node could get entries from the leader."""

@@ -18,6 +18,7 @@ from capsize.workloads.framework.objects import ObjectSource
 
 BRIEF_FILL = 1
 """How many random commands an object gets in a brief scenario, before one that adds to it."""
+BRIEF_DRAINED = 2
 
 Via = Nodes | None
 """The node that gets the requests; None for the leader, or any node that serves."""
@@ -83,14 +84,19 @@ class Objects:
         This is the only way to see state that no query returns.
         """
         self._query_again(via)
-        drained = self[-1:]._each(self._source.draining, via)
-        return drained + (self[:-1]._each(self._source.draining, via) if len(self) > 1 else 0)
+        part = self.drained()
+        drained = part[-1:]._each(self._source.draining, via)
+        return drained + (part[:-1]._each(self._source.draining, via) if len(part) > 1 else 0)
+
+    def drained(self) -> Objects:
+        """Return the objects that `drain` empties: all, but only the last few in a brief scenario if queries exist."""
+        return self[-BRIEF_DRAINED:] if self._session.is_brief and self.queries() else self
 
     def examine(self, via: Via = None) -> None:
         """Query the objects, drain them, and query them again. Raises NotLanded if no query succeeded."""
         __tracebackhide__ = True
         before, drained = self.query(via), self.drain(via)
-        answered = before + (self.query(via) if self.queries() else drained)
+        answered = before + (self.drained().query(via) if self.queries() else drained)
         self._session.require(answered, "no query succeeded afterwards")
 
     def commands(self) -> list[Invocation]:

@@ -8,7 +8,6 @@ from functools import cached_property
 from capsize.checker.spec.timers import WATCH
 from capsize.errors import in_words
 from capsize.history.cluster.script_lines import UNSCRIPTED
-from capsize.nemesis.scenario import Scenario
 from capsize.run.clients.load import Load
 from capsize.run.clients.optional_operations import can_delete
 from capsize.run.monitors.key_groups import TRIES_PER_GROUP
@@ -25,18 +24,8 @@ OBJECTS = 12
 WATCHED = 4
 FILLERS, FILLER_COMMANDS = 4, 40
 """`fill_log` uses `FILLERS` objects at a time, and replaces them after `FILLER_COMMANDS` commands each."""
-KEEP_STATE = frozenset({"partition", "one-way", "lose-replies", "shape", "pause-process", "pause-process:isolated"})
-"""The faults after which no node has to rebuild its state."""
 GROUP_SEARCH_S = 2.0
 """How long capsize looks for keys of one Raft group; a scenario then does with fewer."""
-
-
-def is_brief(kind: type[Scenario]) -> bool:
-    """Return whether a built-in scenario only tests who leads and what commits.
-
-    Long, varied sequences pay where a node rebuilds its state, from its disk or from a snapshot.
-    """
-    return kind.function is None and bool(kind.faults) and kind.snapshots is None and KEEP_STATE.issuperset(kind.faults)
 
 
 class Requests:

@@ -45,7 +45,7 @@ from capsize.run.scenarios.objects import Objects
 from capsize.run.scenarios.recorded_client import RecordedClient
 from capsize.run.scenarios.recorded_hooks import with_recorded_hooks
 from capsize.run.scenarios.recording import Recording
-from capsize.run.scenarios.requests import OBJECTS, Requests, is_brief
+from capsize.run.scenarios.requests import OBJECTS, Requests
 from capsize.seed import stream
 from capsize.waiter import Waiter
 
@@ -121,7 +121,7 @@ class Session(ClusterControl):
         self._calls_beside = CallsBeside()
         self._scenario, self._within, self.waiter, self._kind = scenario, number, waiter, kind
         self._lacking, self._known_points, self._hit_points = [], [], []
-        self.is_brief = kind is not None and is_brief(kind)
+        self.is_brief = kind is not None and not kind.is_varied
         self.nemesis = ManualNemesis(self.run, number, waiter, record, None if kind is None else self._why_forbidden)
         self.sender = replace(self.sender, waiter=waiter)
         if scenario is not None:
@@ -463,7 +463,7 @@ class Session(ClusterControl):
         __tracebackhide__ = True
         node, fillers = self.node(node), self.requests.take_fillers()
         if (old := self.leader()) is not node:
-            self.requests.answers.learn(self, old, objects.queries())
+            self.requests.answers.learn(self, old, objects.drained().queries())
         for _ in range(2):
             self.lead(node)
             answered = objects.query(node)
@@ -476,7 +476,7 @@ class Session(ClusterControl):
                 if not self._insist_on_commands(node, objects):
                     self.require(self.leader() is not node, f"{node.name} refused the commands for an object")
                     continue
-                answered += objects.query(node) if objects.queries() else drained
+                answered += objects.drained().query(node) if objects.queries() else drained
                 self.require(answered, f"{node.name} answered no query as the leader")
                 return
         raise NotLanded(f"{node.name} lost its leadership while it was asked")

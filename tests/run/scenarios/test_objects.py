@@ -9,7 +9,6 @@ from capsize.nemesis.scenario import SCENARIOS
 from capsize.run.clients.answer import Answer
 from capsize.run.plan.planner import plan_run
 from capsize.run.scenarios.objects import Objects
-from capsize.run.scenarios.requests import is_brief
 from capsize.workloads.framework.objects import source_of
 
 
@@ -49,11 +48,17 @@ def test_commands_that_were_chosen_earlier_are_submitted_unchanged():
 
 @pytest.mark.parametrize(
     ("scenario", "fewest", "most"),
-    [("new-leader", 2, 3), ("no-fault", 5, 5), ("restart", 5, 5), ("installed-snapshot", 5, 5), ("second-term", 5, 5)],
+    [
+        ("election:lower-term", 2, 3),
+        ("no-fault", 5, 5),
+        ("restart", 5, 5),
+        ("installed-snapshot", 5, 5),
+        ("second-term", 5, 5),
+    ],
 )
-def test_only_a_scenario_of_elections_fills_its_objects_briefly(scenario, fewest, most):
+def test_only_a_scenario_in_which_a_node_rebuilds_its_state_sends_long_sequences(scenario, fewest, most):
     source = source_of(plan_run(RunConfig(seed=1, faults=())).workload)
-    session = MagicMock(is_brief=is_brief(SCENARIOS[scenario]))
+    session = MagicMock(is_brief=not SCENARIOS[scenario].is_varied)
     session.send.return_value = MagicMock(Answer, outcome="ok", result=None)
     Objects(session, source, source.new_keys(1), MagicMock()).fill()
     assert fewest <= session.send.call_count <= most

@@ -157,7 +157,7 @@ def test_that_stall_is_no_bug_either_if_a_scenario_arranges_it_by_hand(tmp_path)
 
 
 def test_a_scenario_counts_voters_and_not_nodes(tmp_path):
-    verdict, (scenario,) = play(tmp_path, faults=("members:installed",), nodes=4, quirk="members.learners")
+    verdict, (scenario, *_) = play(tmp_path, faults=("members:installed",), nodes=4, quirk="members.learners")
     assert verdict.valid is not False, verdict.anomalies
     assert scenario.detail("skip") == {
         "reason": "it needs 4 voters, but only 3 of the nodes have a vote",

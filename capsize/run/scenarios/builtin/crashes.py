@@ -21,7 +21,7 @@ def crash_in_own_snapshot(session: Session) -> None:
     has_crashed = has_points = False
     for point in session.each_point(operations):
         has_points = True
-        objects, node = session.objects(6).fill(), session.follower()
+        objects, node = session.objects(4).fill(), session.follower()
         objects.add()
         session.caught_up(node)
         with session.arm(node, point) as crash:

@@ -12,7 +12,7 @@ ANSWER_S = 0.5
 
 def failed_write(session: Session) -> None:
     """One write of a node fails, and the node is asked before a restart can repair it. It may refuse, or exit."""
-    objects, node = session.objects(6).fill(), session.follower()
+    objects, node = session.objects(4).fill(), session.follower()
     watch = session.watch(node)
     objects[:2].add()
     session.caught_up(node)
@@ -45,7 +45,7 @@ def failed_sync(session: Session) -> None:
     If it has acknowledged the entries all the same, the next leader lacks them. No later command is sent, because its
     fsync could save the same pages.
     """
-    objects, node = session.objects(6).fill(), session.follower()
+    objects, node = session.objects(2).fill(), session.follower()
     session.caught_up()
     behind, away = session.sides(node)
     with session.cut(behind, away), contextlib.ExitStack() as cuts:

@@ -17,6 +17,8 @@ from capsize.run.scenarios.session import Session
 APPEND_S = 0.1
 """Enough for a leader to append what its clients have sent."""
 STANDING = ("candidate", "pre-candidate")
+TAIL = 8
+"""The commands that wait at a leader which is cut off: more than the entries that its successor will have."""
 MISSED_TERMS = 2
 ROUNDS = 4
 """How often a scenario tries to make two timeouts coincide."""
@@ -145,15 +147,15 @@ def _expect_vote(session: Session, node: Node, term: int, vote: str | None) -> N
 
 def longer_log(session: Session) -> None:
     """A long log of an old term stands against a short log of a later term, which has a committed entry more."""
-    objects, election_s = session.objects().fill(), session.election_s()
+    objects, election_s = session.objects(TAIL).fill(), session.election_s()
     old = session.subject_leader()
     stale, old_term = _minority_with(session, old), _term(session, old)
-    session.start_clients(old, tail := session.rng.randint(8, 12))
+    session.start_clients(old, TAIL)
     with contextlib.ExitStack() as cuts:
         with contextlib.ExitStack() as isolation:
             isolation.enter_context(session.cut(stale))
-            for _ in range(max(1, 8 // len(objects))):
-                objects[:tail].submit(old)
+            for _ in range(TAIL // len(objects)):
+                objects.submit(old)
             new = session.leader(without=stale)
             session.require(objects[-1:].add(new), f"no command succeeded under {new.name}")
             long, short, term = _last_index(session, old), _last_index(session, new), _term(session, new)
@@ -192,7 +194,7 @@ def _successor(session: Session, old: Node, term: int | None, without: list[Node
 
 def higher_term(session: Session) -> None:
     """The only node that can win needs the vote of a node that is in a later term, without an entry of that term."""
-    objects, election_s = session.objects(4).fill(), session.election_s()
+    objects, election_s = session.objects(2).fill(), session.election_s()
     reasons: list[str] = []
     for number in range(ROUNDS):
         if (reason := _outvote(session, objects, election_s, SLOW_SHARE / 2 ** (number / 2))) is None:
@@ -240,7 +242,7 @@ def _outvote(session: Session, objects: Objects, election_s: float, share: float
 
 def lower_term(session: Session) -> None:
     """A node misses several terms. It is needed for an election before a leader has told it the current one."""
-    objects, node = session.objects(4).fill(), session.follower()
+    objects, node = session.objects(2).fill(), session.follower()
     low = _term(session, node)
     with contextlib.ExitStack() as cuts:
         with session.nemesis("kill", on=node):
@@ -389,7 +391,7 @@ def useless_leader(session: Session) -> None:
     writes = writes and session.can("pause-disk")
     if not hears and not writes:
         raise Refused("the adapter promises neither survives_partial_partitions nor survives_stalled_disks")
-    objects = session.objects(6).fill()
+    objects = session.objects(2).fill()
     for fault in [name for name, is_promised in (("partition", hears), ("pause-disk", writes)) if is_promised]:
         old = session.subject_leader()
         term = _term(session, old)

@@ -59,17 +59,17 @@ def deaf_leader(session: Session) -> None:
 
     The clients of the old leader are still waiting for their answers at that time.
     """
-    objects = session.objects().fill()
+    objects = session.objects(6).fill()
     old = session.subject_leader()
-    session.start_clients(old, 6)
+    session.start_clients(old, 4)
     with session.cut(old, shape="deaf"):
-        answers = objects[:6].submit(old)
+        answers = objects[:4].submit(old)
         session.sleep(REPLICATION_S)
         with session.cut(old):
             new = session.leader(without=old)
             session.reached(old, f"heard no replies while its clients waited, and was replaced by {new.name}")
             objects.query(new)
-            objects[6:].change(new, times=5)  # `old` may need a snapshot, and then never sees its entries commit
+            objects[4:].change(new, times=15)  # `old` may need a snapshot, and then never sees its entries commit
     session.until(lambda: all(answer.done() for answer in answers), ANSWER_S)
     objects.examine()
 
@@ -80,7 +80,7 @@ def paused_leader(session: Session) -> None:
     A process that resumes may notice at once how much time has passed. A thread that is blocked on its disk cannot step
     down at all.
     """
-    objects = session.objects().fill()
+    objects = session.objects(6).fill()
     _replace_while_paused(session, "pause-process", objects)
     if session.can("pause-disk"):
         _replace_while_paused(session, "pause-disk", objects)
@@ -89,8 +89,8 @@ def paused_leader(session: Session) -> None:
 
 def _replace_while_paused(session: Session, fault: str, objects: Objects) -> None:
     old = session.subject_leader()
-    objects.query(old)
-    outdated = objects[:8].commands()  # they will succeed only at a node that answers from its old state
+    objects[:4].query(old)
+    outdated = objects[:4].commands()  # they will succeed only at a node that answers from its old state
     paused = session.nemesis.strike(fault, on=old)
     answers: list[Future[Any]] = [*objects[-1:].submit(old)]
     with session.cut(old):
@@ -98,8 +98,8 @@ def _replace_while_paused(session: Session, fault: str, objects: Objects) -> Non
         objects.change(new)
         objects.remove(new)
         session.reached(old, f"was replaced as the leader by {new.name} during {fault}")
-        answers += [session.beside(partial(each.query, old)) for each in objects[:8]]
-        answers += [*objects[8:-1].submit(old), *objects[:8].submit(old, outdated)]
+        answers += [session.beside(partial(each.query, old)) for each in objects[:4]]
+        answers += [*objects[4:-1].submit(old), *objects[:4].submit(old, outdated)]
         session.sleep(REPLICATION_S)
         session.nemesis.heal(paused)
         session.until(lambda: all(answer.done() for answer in answers), ANSWER_S)
@@ -136,7 +136,7 @@ def forwarding_follower(session: Session) -> None:
 
     A second round of commands gets its replies only after a long time. During a third one, the leader is replaced.
     """
-    objects, election_s = session.objects().fill(), session.election_s()
+    objects, election_s = session.objects(8).fill(), session.election_s()
     node, leader = session.follower(), session.leader()
     outcomes = {answer.result().outcome for answer in objects[:4].submit(node)}
     if outcomes == {"fail"} or ("ok" not in outcomes and not objects[:4].change(node)):
@@ -144,15 +144,15 @@ def forwarding_follower(session: Session) -> None:
     for via in (node, leader, node):  # the liveness check then expects followers to serve
         objects[:1].add(via)
     with session.nemesis.healing(session.nemesis.begin("lose-replies", on=node, times=1)) as lost:
-        objects[:6].submit(node)
+        objects[:4].submit(node)
         session.sleep(REPLICATION_S / 3)
         objects[:3].change(leader)  # if the follower resends a command, that undoes these changes
         session.nemesis.confirm(lost)
-    objects.query()
-    objects[:4].query(node)
+    objects[:4].query()
+    objects[:2].query(node)
     watch = session.watch(leader)
     with session.cut(node, shape="deaf"):
-        answers = objects[6:10].submit(node)
+        answers = objects[4:6].submit(node)
         session.until(lambda: all(answer.done() for answer in answers), 2 * election_s)
         is_redirected = any(answer.done() and answer.result().outcome == "ok" for answer in answers)
         if (committed := watch.applied()) is None:
@@ -163,7 +163,7 @@ def forwarding_follower(session: Session) -> None:
     session.reached(node, "lost the replies to the commands that it had forwarded")
     session.caught_up(node)
     with session.cut(leader := session.leader(), shape="mute"):
-        objects[10:].submit(node)
+        objects[6:].submit(node)
         session.leader(without=leader)
     if session.leader() is node:
         session.lead(leader)

@@ -43,7 +43,7 @@ def join(session: Session, *, replays: bool = False) -> None:
     with session.cut(node):
         joined = session.beside(lambda: session.add_member(node))
         if session.until(lambda: node.process().alive):
-            session.until(lambda: session.status(node).role == "leader", 3 * election_s)
+            _comes_to_lead(session, node, election_s)
             _ask(session, node, objects)
     joined.result()
     session.caught_up(node)
@@ -180,7 +180,7 @@ def change_by_new_leader(session: Session) -> None:
 
     The majorities of the two configurations have no node in common (Ongaro, "bug in single-server membership changes").
     """
-    objects = session.objects(OBJECTS).fill()
+    objects, election_s = session.objects(OBJECTS).fill(), session.election_s()
     first = _reduce_voters(session, 4)
     behind, removed, other = session.rng.sample(session.others(first), 3)
     with session.delay(behind, 1000 * ROUND_S), contextlib.ExitStack() as cuts:
@@ -201,7 +201,8 @@ def change_by_new_leader(session: Session) -> None:
         session.nemesis.heal(lagging)
         session.nemesis.heal(alone)
         session.restart(first)
-        if session.until(lambda: session.status(first).role == "leader"):  # if its change counts before the commit
+        session.until(lambda: session.status(first).role)
+        if _comes_to_lead(session, first, election_s + 2 * ROUND_S):  # if its change counts before the commit
             _ask(session, first, objects)
     session.add_member([first, removed])
     session.examine(session.leader(), objects)
@@ -216,7 +217,7 @@ def leader_leaves(session: Session) -> None:
         _log_removal(session, old, via=old, at=heir)
         with session.cut(old, shape="mute"):
             _reached(session, old, f"removed itself, and did not hear that {heir.name} had the entry")
-            if session.until(lambda: session.status(heir).role == "leader"):  # if the change counts before its commit
+            if _comes_to_lead(session, heir, session.election_s()):  # if the change counts before its commit
                 _contradict(session, heir, old, objects)
     session.add_member(old)
     session.examine(session.leader(), objects)
@@ -252,6 +253,11 @@ def _expecting_leader(session: Session, who: str) -> Generator[None]:
         session.sleep(0)  # raises if the run is ending
         session.require(all(session.status(each).role for each in session.voters()), "a voter does not answer")
         session.expect(False, f"{who} ran and were connected, but elected no leader", in_time=True)
+
+
+def _comes_to_lead(session: Session, node: Node, election_s: float) -> bool:
+    """Give a node the time for an election that it need not win; return whether it has won."""
+    return bool(session.until(lambda: session.status(node).role == "leader", 3 * election_s))
 
 
 def _reduce_voters(session: Session, count: int) -> Node:

@@ -10,8 +10,8 @@ def resent_commands(session: Session) -> None:
     Some were acknowledged, some committed after their clients had given up, and some never left the old leader. The
     objects change in between, so that a second effect undoes something.
     """
-    objects = session.objects().fill()
-    acknowledged, replicated, lost = objects[:4], objects[4:8], objects[8:]
+    objects = session.objects(6).fill()
+    acknowledged, replicated, lost = objects[:2], objects[2:4], objects[4:]
     old = session.leader()
     repeats = [acknowledged.send_repeatable(old)]
     with session.cut(old, shape="deaf"):
@@ -22,7 +22,7 @@ def resent_commands(session: Session) -> None:
             new = session.leader(without=old)
             repeats += [commands.result() for commands in waiting]
             objects.query(new)
-            objects[:8].change(new)
+            objects[:4].change(new)
             answered = sum(send_again(new) for send_again in repeats)
             objects.query(new)
     session.require(answered, "no command succeeded when it was sent again")

@@ -113,7 +113,7 @@ def start_without_leader(session: Session) -> None:
 
 def restart_on_slow_disks(session: Session) -> None:
     """Restart all nodes while queries wait. The new leader must hold them until its first entry commits."""
-    objects, election_s = session.objects().fill(), session.election_s()
+    objects, election_s = session.objects(4).fill(), session.election_s()
     objects.add()
     stall_ms = max(40.0, 1000 * SLOW_SYNC_ELECTIONS * election_s) / session.tries
     with session.nemesis("slow-disk:fsync", on=session.nodes, stall_ms=stall_ms):
@@ -141,7 +141,7 @@ def power_loss(session: Session) -> None:
 
     The last power loss shows whether a node can read the records that it appended after a torn record.
     """
-    objects = session.objects().fill()
+    objects = session.objects(8).fill()
     session.snapshot(session.voters(), verify=False)
     with session.load():
         session.sleep(WRITES_S)
@@ -149,7 +149,7 @@ def power_loss(session: Session) -> None:
         lost = _cut_power(session, "power-loss:renames")
     _recover(session, lost, objects)
     _tear_writes(session, objects[:4])
-    objects[4:8].add()
+    objects[4:].add()
     _recover(session, _cut_power(session, "power-loss"), objects)
     objects.examine()
 
@@ -206,13 +206,13 @@ def failing_disk(session: Session) -> None:
 
     The other nodes are cut off if possible, so the majority cannot recover its data from them.
     """
-    objects = session.objects().fill()
+    objects = session.objects(6).fill()
     leader = session.subject_leader()
     majority = [leader, *session.others(leader)[: len(session.voters()) // 2]]
     rest = session.others(*majority) if session.can("partition") else []
     with session.cut(rest) if rest else contextlib.nullcontext():
         with session.nemesis("dead-disk" if session.can("dead-disk") else "full-disk", on=majority):
-            answers = session.beside(lambda: objects[:8].change(leader, times=2))
+            answers = session.beside(lambda: objects.change(leader, times=2))
             session.until(answers.done, WRITES_S)
         if not session.can("dead-disk"):  # healing dead-disk has already restarted the nodes
             session.restart(majority)

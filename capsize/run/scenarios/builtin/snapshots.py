@@ -36,7 +36,7 @@ def large_snapshot(session: Session) -> None:
 
 def broken_transfer(session: Session) -> None:
     """Break a node's connections repeatedly while it needs a snapshot, so the snapshot is outdated when it arrives."""
-    objects = session.objects(8).fill()
+    objects = session.objects(4).fill()
     node = session.follower()
     breaks = 0
     with session.delay(node, DELAY_S * 1000) if session.can("shape") else contextlib.nullcontext():

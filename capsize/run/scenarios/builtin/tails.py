@@ -4,7 +4,7 @@ import contextlib
 
 from capsize.cluster.node import Node
 from capsize.errors import Refused
-from capsize.run.scenarios.builtin.elections import APPEND_S, await_deposition
+from capsize.run.scenarios.builtin.elections import APPEND_S, TAIL, await_deposition
 from capsize.run.scenarios.objects import Objects
 from capsize.run.scenarios.session import Session
 
@@ -18,13 +18,13 @@ def lost_tail(session: Session) -> None:
 
     Nothing else is sent before that election: where queries go through the log, they would overwrite the whole tail.
     """
-    objects = session.objects().fill()
+    objects = session.objects(tail := session.rng.randint(TAIL, TAIL + 2)).fill()
     node = session.subject_leader()
-    session.start_clients(node, tail := session.rng.randint(8, 12))
+    session.start_clients(node, tail)
     with session.cut(node):
         watch = session.watch(node)
-        for _ in range(max(1, 8 // len(objects))):
-            objects[:tail].submit(node)
+        for _ in range(tail // len(objects)):
+            objects.submit(node)
         session.sleep(APPEND_S)
         new = session.leader(without=node)
         watch.require_appended(f"{node.name} appended nothing while it was cut off")

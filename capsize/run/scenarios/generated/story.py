@@ -19,7 +19,7 @@ from capsize.run.scenarios.node_watch import NodeWatch
 from capsize.run.scenarios.objects import Objects
 from capsize.run.scenarios.session import Session
 
-OBJECTS, OBJECTS_PER_POINT = 12, 6
+VARIED_OBJECTS, LEADERS_OBJECTS, OBJECTS = 12, 6, 4
 ASKED, ASK_S = 6, 0.15
 """How many objects the node is asked about while it is away, and how long capsize waits before it lets it return."""
 NEW_OBJECTS, NEW_OBJECT_S = 32, 0.03
@@ -71,7 +71,8 @@ def _play_parts(session: Session, parts: Combination, point: str | None, unfinis
     """`unfinished` takes what is to be done if the round ends before its objects are read."""
     if parts.away in ("late", "slow-sync", "stuck-disk"):
         session.election_s()  # this may need an election, which must not come later
-    objects = session.objects(OBJECTS if point is None else OBJECTS_PER_POINT, large=parts.size == "large").fill()
+    count = VARIED_OBJECTS if parts.is_varied else OBJECTS if parts.who == "follower" else LEADERS_OBJECTS
+    objects = session.objects(count, large=parts.size == "large").fill()
     if parts.snapshots is False and session.tries > 1:  # so that none is due soon
         session.snapshot(session.voters(), verify=False)
     node = WHO[parts.who](session)
