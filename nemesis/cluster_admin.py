@@ -70,6 +70,8 @@ class ClusterAdmin:
         """For each node whose last request to be added was answered with a refusal, that answer."""
         self.unanswered_removals: set[str] = set()
         """Nodes with a removal whose outcome is unknown: it may take effect at any later time."""
+        self.gives_up: Callable[[], bool] = bool
+        """Returns whether no change of members is worth waiting for: the test has failed, or has no leader for good."""
         self.away = frozenset[str]()
         """The nodes in a long outage. They get no requests: one may hang, or claim to lead, for all that time."""
         self.groups = cluster.groups
@@ -144,11 +146,11 @@ class ClusterAdmin:
         statuses = {name: in_group(poll.status, self.group) for name, poll in recent.items()}
         return {name: status for name, status in statuses.items() if status is not None}
 
-    def last_index(self) -> Mapping[str, int]:
+    def last_index(self, *, without: Collection[str] = ()) -> Mapping[str, int]:
         """Return a lower bound of each last log index: some systems report only what is committed or applied."""
         ends = {
             name: [status.last_index, status.commit_index, status.applied_index]
-            for name, status in self.statuses().items()
+            for name, status in self.statuses(without=without).items()
         }
         known = {name: [index for index in indexes if index is not None] for name, indexes in ends.items()}
         return {name: max(indexes) for name, indexes in known.items() if indexes}
@@ -278,7 +280,7 @@ class ClusterAdmin:
         try:
             self._through_others(name, ask, votes, within_s)
         except Exception:
-            if self._waiter.is_cancelled:  # the system did not get its time
+            if self._is_over():  # the system did not get its time
                 refusals.clear()
             if refusals:
                 self.refused_additions[name] = in_words(refusals[-1][1])
@@ -302,11 +304,14 @@ class ClusterAdmin:
                     return
                 except Exception as error:  # a client call: another node, or a later attempt, may succeed
                     last = error
-                    if self._waiter.now_s() >= deadline or self._waiter.is_cancelled:
+                    if self._waiter.now_s() >= deadline or self._is_over():
                         raise
-            if self._waiter.now_s() >= deadline or self._waiter.is_cancelled:
+            if self._waiter.now_s() >= deadline or self._is_over():
                 raise last or CapsizeError("no node responds")
             self._waiter.sleep(AGAIN_S, "a change of members")
+
+    def _is_over(self) -> bool:
+        return self._waiter.is_cancelled or self.gives_up()
 
     def listed_by(self, name: str, *, only_learners: bool = False) -> tuple[str, ...]:
         """Return the voters and learners according to `name`; none if it does not answer."""

@@ -21,7 +21,7 @@ from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.crash_points.injection import CrashPointInjection
 from capsize.nemesis.crash_points.watch import CrashPointWatch
 from capsize.nemesis.faults.crash_point import AtCrashPoint
-from capsize.nemesis.faults.membership import MembershipNotes
+from capsize.nemesis.faults.membership import MembershipNotes, RemoveMember, gives_up_members
 from capsize.nemesis.faults.skip_time import LONGEST_S, SkipTime
 from capsize.nemesis.injection import Injection
 from capsize.nemesis.outage import fits_outage
@@ -35,6 +35,7 @@ from capsize.waiter import Waiter
 
 log = logging.getLogger(__name__)
 
+HEALED_POLL_S = 0.005
 OUTAGE_POLL_S = 0.1
 OUTAGE_END_S = 2.5
 """In the last seconds of a long outage no optional step overtakes a required one: it would outlast the outage."""
@@ -131,9 +132,9 @@ class Nemesis:
             of_faults.cancel()
         self.clock.release()
         waiter.join([self._timeline], timeout_s, "the last heal")  # it may still add a thread
-        waiter.join(list(self._threads), timeout_s, "the last heal")
+        waiter.until(lambda: not self._healing(), timeout_s, "the last heal", every_s=HEALED_POLL_S)
         waited_s = min(timeout_s, waiter.now_s() - began_s)
-        late = {thread: step for thread, step in list(self._threads.items()) if thread.is_alive()}
+        late = self._healing()
         self._crash_points.stop()
         had_no_leader = bool(late) and self._active.has_no_leader()
         errors = self._active.heal_all()
@@ -144,6 +145,13 @@ class Nemesis:
                 self.report(f"the fault {thread.name} was not healed within {waited_s:.0f} s")
         for name, error in errors.items():
             self.report(f"{name} was not healed: {error}")
+
+    def _healing(self) -> dict[SupervisedThread, Step]:
+        """Return the faults that are not over. A hook may hang for long, so not those of members that stay removed."""
+        alive = {thread: step for thread, step in list(self._threads.items()) if thread.is_alive()}
+        if alive and gives_up_members(self._active):
+            return {thread: step for thread, step in alive.items() if not isinstance(step.fault, RemoveMember)}
+        return alive
 
     def report(self, problem: str) -> None:
         """Record a problem of the nemesis itself. It counts on the axis "harness" of the verdict."""

@@ -18,6 +18,7 @@ from capsize.nemesis.failpoint import ArmedFailpoint, Caught
 from capsize.nemesis.fault import Plan, Probe, Situation, Wait
 from capsize.nemesis.faults.composite.kind import Composite
 from capsize.nemesis.faults.composite.steps import FaultSteps
+from capsize.nemesis.faults.membership import RemoveMember, gives_up_members
 from capsize.nemesis.faults.process import Kill
 from capsize.nemesis.succession import Succession, replaces_leader
 from capsize.nemesis.target import no_match
@@ -214,6 +215,8 @@ class Injection(Targeting):
         until_ns = clock.now_ns() + int(fault.heal_within_s * 1e9)
         tries = 0
         while tries < HEAL_TRIES or clock.now_ns() < until_ns:
+            if isinstance(fault, RemoveMember) and gives_up_members(active):
+                return
             if tries and fault.heal_within_s:
                 active.waiter.sleep(HEAL_AGAIN_S, "a heal that failed")
             try:

@@ -16,9 +16,11 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
+from capsize.checker.cluster.expectations import EXPECTATION
 from capsize.checker.cluster.leaked_cuts import PROXY_BYPASSED
 from capsize.checker.cluster.trouble import COPY_LACKS, PART_ENDED
 from capsize.checker.liveness.limits import ELECTIONS
+from capsize.checker.liveness.member_changes import MemberChanges
 from capsize.cluster.client import in_background
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.probe_requests import ProbeRequests
@@ -33,13 +35,16 @@ from capsize.history.verdict import Verdict
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.cluster_admin import ClusterAdmin
 from capsize.nemesis.executor import Nemesis
+from capsize.nemesis.faults.membership import MembershipNotes, readmit_all
 from capsize.run.clients.client_process import ClientProcesses
 from capsize.run.clients.pool import ClientPool
 from capsize.run.clients.warm_up import warm_up_programs
 from capsize.run.interrupts import Interrupted, Interruption
 from capsize.run.liveness.group_probes import GroupProbes
 from capsize.run.liveness.liveness_mode import LivenessMode
+from capsize.run.liveness.service_clock import ServiceClock
 from capsize.run.liveness.write_probes import Probes, choose_limits
+from capsize.run.monitors.early_stop import FirstAnomaly
 from capsize.run.monitors.machine_watch import MachineWatch, raise_file_limit
 from capsize.run.monitors.proxy_check import bypass_warning
 from capsize.run.monitors.status_poller import StatusPoller
@@ -96,6 +101,7 @@ class ClusterRun:
     probes: Probes
     groups: GroupProbes
     liveness: LivenessMode
+    service: ServiceClock
     active: ActiveFaults
     voters: VoterWatch
 
@@ -120,6 +126,9 @@ class ClusterRun:
         self._listener = None if listener is None else WatchedListener(listener)
         self.observer: Observer | None = None
         """Asks the queries whose answers are compared after the load, if the workload has any."""
+        self.first_anomaly: FirstAnomaly | None = None
+        """The wrong answer, crash or poll that has ended the load."""
+        self._has_recorded_stop = False
         self._ready_s = 0.0
         self._is_bypassed = False
         self._is_quiesced = False
@@ -251,6 +260,7 @@ class ClusterRun:
         self.interruption.gentle = True  # from now on, there is something to check
         self.supervisor.listen(self._record_unexpected_end)
         admin = ClusterAdmin(cluster, timeout_s=self.config.recovery_timeout_s, waiter=self._heal_waiter)
+        admin.gives_up = self._gives_up_members
         self._stack.callback(self._heal_waiter.cancel)
         SupervisedThread("heal-limit", self._limit_healing).start()
         active = self.active = ActiveFaults(cluster.nodes, cluster.restart, admin, self.waiter.detached())
@@ -284,6 +294,7 @@ class ClusterRun:
             owed=lambda: self.liveness.owed(),
         )
         self.liveness = LivenessMode(self.groups, active, self.nemesis.clock, self.log)
+        self.service = ServiceClock(self.probes, self.recorder)
         self.poller = StatusPoller(cluster, active, self.recorder, origin_ns=self.clock.origin_ns)
         self._stack.callback(self.clients.close)
         self._stack.callback(self.poller.stop)
@@ -359,12 +370,56 @@ class ClusterRun:
 
     # -- end --------------------------------------------------------------------------------------------------------
     @property
+    def has_failed(self) -> bool:
+        """Whether an anomaly, a stall or a failed expectation ends the load. An expectation may be ignored."""
+        if self.first_anomaly is not None or self.liveness.has_stalled:
+            return True
+        with self.recorder.live.timeline() as timeline:
+            return bool(timeline.lines(EXPECTATION)) and not self.config.ignores_anomalies
+
+    @property
+    def is_decided(self) -> bool:
+        """Whether the test has failed, and has nothing left to do but collect the evidence."""
+        return self.has_failed and (self.config.stop_at_anomaly or not self.config.ignores_anomalies)
+
+    def record_stop(self, anomaly: FirstAnomaly | None = None) -> None:
+        """Record, once, that a failure ends the test early."""
+        if self._has_recorded_stop:
+            return
+        self._has_recorded_stop, self.first_anomaly = True, anomaly
+        if anomaly is None:
+            self.recorder.phase("stopped")
+            return
+        self.recorder.phase("stopped", at_s=round(anomaly.at_s, 3), operation=anomaly.operation)
+        self.record.update(stopped=anomaly.to_json())
+        self.log(f"stopped   {anomaly}")
+
+    @property
+    def has_removed_members(self) -> bool:
+        """Whether capsize has given up adding removed members again."""
+        if not self.active.notes(MembershipNotes).is_given_up:
+            return False
+        with self.recorder.live.timeline() as timeline:
+            return bool(MemberChanges(timeline).changing(self.clock.now_ns()))
+
+    def _gives_up_members(self) -> bool:
+        if self._is_quiesced:  # the cluster serves again
+            return False
+        return self.has_failed or (not self.liveness.waits_for and self.service.has_run_out())
+
+    def readmit_members(self) -> None:
+        """Add the members again that `quiesce` has left removed."""
+        for name, error in readmit_all(self.active).items():
+            self.nemesis.report(f"{name} was not healed: {error}")
+        record_refused_members(self.active, self.recorder)
+
+    @property
     def holds_faults(self) -> bool:
         """Whether a stall is proved, and its faults must stay until `quiesce` has collected the evidence."""
         return self.liveness.has_stalled and not self._is_quiesced
 
     def quiesce(self) -> None:
-        """Stop every load, and heal every fault. Does nothing the second time."""
+        """Stop every load, and heal every fault, once. After a failure, removed members stay removed."""
         if self._is_quiesced:
             return
         self.report_interruption()
@@ -380,6 +435,28 @@ class ClusterRun:
         for load in self.clients.loads:
             load.stop()
         self._is_quiesced = True
+
+    def stop_watching(self) -> None:
+        """End the polls, and disconnect the clients."""
+        keys = self.groups.keys
+        keys.stop()
+        if keys.error is not None:
+            self.warn(f"the adapter's group_of never answered: {keys.error}")
+            keys.error = None
+        self.poller.stop()
+        self.voters.stop()
+        self.clients.close()
+
+    def close_history(self) -> None:
+        """Write the last line of the history. Raises StoreError if some of it may be missing on disk."""
+        self.clients.end_probes()
+        self.groups.close()
+        self.watch.stop()
+        self.supervisor.stop()
+        self.recorder.phase("done")
+        self.recorder.close()
+        if self.recorder.failure is not None:
+            raise self.recorder.failure
 
     def _limit_healing(self) -> None:
         self.waiter.sleep(math.inf, IDLE)

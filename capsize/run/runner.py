@@ -126,7 +126,7 @@ def _attempt(
                     _make_unstarted_faults_optional(session)
                 elif setup.is_chosen and not config.schedule:  # the steps of a schedule say which are optional
                     record.update(kinds=[])
-            Ending(session, scenarios).run()
+            Ending(session, scenarios.session).run()
             with session.advise_on_errors():
                 verdict = session.check(remove=True)
             report = None

@@ -22,6 +22,7 @@ from capsize.checker.lack_of_evidence import lack_of_evidence
 from capsize.checker.liveness.limits import LAST_TRY_S, Limits
 from capsize.checker.liveness.limits import LINE as LIMITS
 from capsize.checker.liveness.requests import KEY_PROBE, READ_PROBE, WRITE_PROBE
+from capsize.checker.liveness.service import MODE, STALLED
 from capsize.checker.models.model import Model, typed
 from capsize.history.cluster.roster import Roster
 from capsize.history.cluster.script_lines import scripted_objects
@@ -34,6 +35,9 @@ from capsize.history.unknown_replies import may_be_answer
 from capsize.history.verdict import Axis, Finding, Verdict
 from capsize.text.joining import joined
 
+UNSERVED_S = "unserved_s"
+"""In the line of the phase `recover`: how long the cluster had then been without a leader, and without other faults
+than changes of members."""
 NO_NODE_LED = "the polls showed no leader meanwhile"
 TRIES_THAT_SHOULD_DO = 20
 """An operation type that never succeeded in this many tries counts as untested."""
@@ -74,6 +78,10 @@ class Health:
             Axis.COVERAGE: self._coverage(history, timeline, by_kind, final),
             Axis.HARNESS: harness,
         }
+        if "final" not in timeline.phases and any(
+            line.value.get("outcome") == STALLED for line in timeline.lines(MODE)
+        ):
+            del axes[Axis.LIVENESS]  # the stall has ended the test, and `progress.py` checks it
         figures: dict[str, Any] = {
             "operations": len(history),
             "keys": len(history.split()),
@@ -139,7 +147,9 @@ class Health:
         if interrupted := timeline.phases.get("interrupted"):
             because.append(f"the run was interrupted ({interrupted.value.get('by', 'signal')})")
         if stopped := timeline.phases.get("stopped"):
-            where = f"operation {stopped.value.get('operation', '?')}, at {stopped.value.get('at_s', '?')} s"
+            where = f"at {stopped.value.get('at_s', round(stopped.time_ns / 1e9, 3))} s"
+            if "operation" in stopped.value:
+                where = f"operation {stopped.value['operation']}, {where}"
             because.append(f"the run was stopped at its first anomaly ({where})")
         counts = outcomes(history)
         if lack := lack_of_evidence(history, self.model):
@@ -168,6 +178,8 @@ class Health:
                 for line in fault.errors
                 for node in names(line.value.get("refused"))
             ]
+        if stopped:  # its final reads only explain the anomaly
+            return Finding("unknown", tuple(because))
         if "final" not in timeline.phases:
             because.append("there were no final reads")
         else:
@@ -231,6 +243,8 @@ def _liveness(history: History, final: FinalReads, harness: Finding) -> Finding:
         return Finding(True)
     if "interrupted" in timeline.phases:
         return Finding("unknown", ("the run was interrupted before a final read was answered",))
+    if "stopped" in timeline.phases:
+        return Finding("unknown", ("the run was stopped before a final read was answered",))
     if not final.sent:
         return Finding("unknown", ("no final read was asked",))
     if final.unknown_reply is not None:
@@ -238,12 +252,15 @@ def _liveness(history: History, final: FinalReads, harness: Finding) -> Finding:
     if harness.valid is not True:
         return Finding("unknown", ("no final read was answered, but the tool itself had a problem (see harness)",))
     limits = Limits.of(timeline)
-    waited_s = (final.last_ns - (timeline.began_ns("recover") or 0)) / 1e9
+    recover = timeline.phases.get("recover", Line(0, "phase", {}))
+    waited_s = (final.last_ns - recover.time_ns) / 1e9 + (JsonObject(recover.value).number(UNSERVED_S) or 0)
     if timeline.lines(LIMITS) and waited_s + LAST_TRY_S < limits.cluster_s:
         if crashed := crashed_nodes(history):
             return Finding("unknown", (f"no final read was answered after {joined(sorted(crashed))} had crashed",))
         gave_up = f"capsize gave up after {waited_s:.0f} s, before the limit of {limits.cluster_s:g} s"
         return Finding("unknown", (f"no final read was answered, but {gave_up}; raise --recovery-timeout",))
+    if UNSERVED_S in recover.value:
+        return Finding(False, (f"no node answered for {waited_s:.0f} s after a change of members",))
     if waited := timeline.phases.get("not-recovered"):
         within_s = waited.value.get("within_s", "?")
         return Finding(False, (f"no node answered within {within_s} s after everything was healed",))

@@ -33,7 +33,7 @@ class Gaps:
             return
         for period in service.majorities.periods(end_ns, self._suspect_ns):
             yield from self._of_writes(period)
-            if not period.conditions:
+            if period.do_nodes_owe:
                 yield from self._of_reads(period)
                 for node in period.majority:
                     yield from self._of_node(period, node, NODE_STALLED, service.writes)

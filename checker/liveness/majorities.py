@@ -11,6 +11,7 @@ from functools import cached_property
 from itertools import combinations, pairwise
 
 from capsize.checker.liveness.limits import PARTIAL_PARTITION, SLOWER_RESTART, STALLED_DISK, Limits, merge_spans, ns
+from capsize.checker.liveness.member_changes import MemberChanges
 from capsize.checker.liveness.passive_voters import Candidates
 from capsize.checker.liveness.vitals import Vitals
 from capsize.history.cluster.node_status import LETTERS
@@ -52,11 +53,18 @@ class Period:
     """Why Raft promises nothing here; empty if the other nodes could not disturb the majority."""
     side: tuple[str, ...]
     """The majority, and the nodes that have a link with it: one of those may be its leader."""
+    changes: tuple[str, ...] = ()
+    """The faults that are changing the members."""
+
+    @property
+    def do_nodes_owe(self) -> bool:
+        """Whether reads and single nodes must be served, too. A node may be cut off from the leader, or be leaving."""
+        return not self.conditions and not self.changes
 
     @property
     def faults(self) -> list[str]:
         """The names of the active faults."""
-        return list(dict.fromkeys(effect.fault.name for effect in self.effects))
+        return list(dict.fromkeys([*(effect.fault.name for effect in self.effects), *self.changes]))
 
 
 class Majorities:
@@ -70,9 +78,13 @@ class Majorities:
         ]
         self._effects = [effect for effect in map(steady_effect, self._faults) if effect is not None]
         self._crashes = [(line.time_ns, str(line.value.get("node"))) for line in timeline.lines("crash")]
-        self._unknown = [span for fault in self._faults for span in _unknown_times(fault)]
+        self._members = MemberChanges(timeline)
+        moves_votes = bool(timeline.groups) or self.roster.moves_votes  # such a system changes its members, too
+        understood = [] if moves_votes else [timeline.faults[name] for name in self._members.understood]
+        self._unknown = [span for fault in self._faults if fault not in understood for span in _unknown_times(fault)]
         self._unknown += [(time_ns - NOTICED_NS, time_ns) for time_ns, _ in self._crashes]
         self._edges = {0, *self.roster.changes_ns, *(edge for span in self._unknown for edge in span)}
+        self._edges |= self._members.edges_ns
 
     def periods(self, end_ns: int, min_ns: int = 0) -> list[Period]:
         """Return the periods of at least `min_ns` with a working majority before `end_ns`, in order."""
@@ -139,16 +151,27 @@ class Majorities:
             default=NEVER,
         )
 
+    def _is_majority(self, nodes: Collection[str], time_ns: int) -> bool:
+        """Return whether these nodes have a majority of the votes in every configuration that one of them may use."""
+        voting, changing = set(nodes) - self._members.joining(time_ns), self._members.changing(time_ns)
+        return all(
+            self.roster.is_majority(voting, time_ns, added=changing, removed=removed)
+            for removed in self._members.possibly_removed(voting, time_ns)
+        )
+
     def _period(self, start_ns: int, end_ns: int) -> Period | None:
         if any(since < end_ns and start_ns < until for since, until in self._unknown):
             return None
         effects = tuple(effect for effect in self._effects if effect.start_ns <= start_ns and end_ns <= effect.end_ns)
         crashed = {node for time_ns, node in self._crashes if time_ns <= start_ns}
-        silent, stalled = crashed | _nodes_in(effects, "down", "paused"), _nodes_in(effects, "stalled")
+        silent, stalled = (
+            crashed | self._members.ended(start_ns) | _nodes_in(effects, "down", "paused"),
+            _nodes_in(effects, "stalled"),
+        )
         cut = set[Link]().union(*(effect.cut for effect in effects))
-        absent = silent | stalled | self.roster.excused(start_ns).keys()
+        absent = silent | stalled | self.roster.excused(start_ns).keys() | self._members.removed(start_ns)
         groups = _connected_groups([node for node in self._nodes if node not in absent], cut)
-        majority = next((group for group in groups if self.roster.is_majority(group, start_ns)), None)
+        majority = next((group for group in groups if self._is_majority(group, start_ns)), None)
         if majority is None or not self._limits.with_clients(majority):  # no request could reach it
             return None
         conditions: set[str] = set()
@@ -164,7 +187,8 @@ class Majorities:
                 conditions.add(PARTIAL_PARTITION)
             if other in stalled:
                 conditions.add(STALLED_DISK)
-        period = Period(start_ns, end_ns, majority, effects, frozenset(conditions), tuple(side))
+        changes = self._members.faults(start_ns)
+        period = Period(start_ns, end_ns, majority, effects, frozenset(conditions), tuple(side), changes)
         return None if self._needs_passive_voter(period, silent) else period
 
     @cached_property
@@ -177,9 +201,11 @@ class Majorities:
         leader = candidates.last_leader(end_ns)
         if leader is None or any(candidates.leads(node, end_ns) for node in period.side if node not in silent):
             return False
+        if period.changes and candidates.active.isdisjoint({*period.majority} - self._members.changing(start_ns)):
+            return True  # the change may have left only passive voters
         heard_ns = {node: self._heard_ns(node, leader, start_ns) for node in period.majority}
         ahead = candidates.may_be_ahead(heard_ns, start_ns, end_ns)
-        return bool(ahead) and not self.roster.is_majority(set(period.majority) - ahead, start_ns)
+        return bool(ahead) and not self._is_majority(set(period.majority) - ahead, start_ns)
 
     def _heard_ns(self, node: str, leader: str, time_ns: int) -> int:
         """Return the last moment up to `time_ns` at which the node could get entries from the leader."""

@@ -11,6 +11,7 @@ majority with the servers that do not know of the removal yet, but two could. A 
 its nodes, too, join one at a time.
 """
 
+import contextlib
 import random
 import threading
 from collections.abc import Mapping, Sequence
@@ -19,8 +20,9 @@ from contextlib import AbstractContextManager
 from dataclasses import dataclass, field, replace
 from typing import Any
 
+from capsize.checker.liveness.member_changes import LINE, Stage
 from capsize.cluster.node import Node
-from capsize.errors import BackendError, Declined, in_words
+from capsize.errors import BackendError, Declined, StoreError, in_words
 from capsize.nemesis.active import STATES, ActiveFaults, Errors, State
 from capsize.nemesis.cluster_admin import AGAIN_S, MemberRefused
 from capsize.nemesis.fault import Plan, Probe, Situation, Skip, StateFault, preset, probe_until
@@ -46,8 +48,23 @@ class MembershipNotes:
     """Nodes with an open change: it was requested, and may be committed, be overwritten, or never have been logged."""
     requests: list[Future[Any]] = field(default_factory=list[Future[Any]])
     """The requests for changes that a scenario has begun without waiting."""
+    is_given_up: bool = False
+    """Whether a node stays removed because of `ClusterAdmin.gives_up`."""
     joining: AbstractContextManager[object] = field(default_factory=threading.Lock)
     """Hold it while you add a member again."""
+
+
+def record_change(active: ActiveFaults, name: str, stage: Stage) -> None:
+    """Tell the liveness check how far the change of a member has come."""
+    with contextlib.suppress(StoreError):  # the recorder keeps the error, and faults must still heal
+        active.record(LINE, {"node": name, "change": stage.value})
+
+
+def gives_up_members(active: ActiveFaults) -> bool:
+    """Return whether removed nodes stay as they are from now on."""
+    notes = active.notes(MembershipNotes)
+    notes.is_given_up = notes.is_given_up or (bool(notes.removed) and active.admin.gives_up())
+    return notes.is_given_up
 
 
 def probe_wiped(names: Sequence[str], active: ActiveFaults) -> Probe:
@@ -76,6 +93,9 @@ def readmit(active: ActiveFaults, node: Node, *, within_s: float = READMITTED_WI
     name, rejoining = node.name, active.notes(MembershipNotes).rejoining
     if name in active.notes(MembershipNotes).open:
         _settle(active, name, within_s)
+    if gives_up_members(active):
+        raise BackendError(f"{name} stays removed")
+    record_change(active, name, Stage.ADDING)
     if not node.process().alive:
         wiped = active.held("wiped", name) or active.admin.is_emptied(name)
         if name not in rejoining and (wiped or _is_removed(active, name)):
@@ -98,6 +118,8 @@ def _settle(active: ActiveFaults, name: str, within_s: float) -> None:
     notes, admin = active.notes(MembershipNotes), active.admin
 
     def is_decided() -> bool:
+        if gives_up_members(active):
+            return True
         if not all(request.done() for request in notes.requests):
             return False
         if not admin.has("status") or not admin.can_write():
@@ -112,7 +134,8 @@ def _settle(active: ActiveFaults, name: str, within_s: float) -> None:
 
     if not active.waiter.until(is_decided, within_s, "a change of members", every_s=AGAIN_S):
         raise BackendError(f"nothing was committed after the open change of {name}, so its membership is unknown")
-    notes.open.discard(name)
+    if not notes.is_given_up:
+        notes.open.discard(name)
 
 
 def _is_removed(active: ActiveFaults, name: str) -> bool:
@@ -128,12 +151,14 @@ def _remove(active: ActiveFaults, node: Node) -> None:
     notes.removed.add(node.name)
     notes.open.add(node.name)
     try:
+        record_change(active, node.name, Stage.REMOVING)
         active.admin.remove(node.name)
+        record_change(active, node.name, Stage.REMOVED)
     finally:
         notes.open.discard(node.name)
 
 
-def _readmit_all(active: ActiveFaults) -> Errors:
+def readmit_all(active: ActiveFaults) -> Errors:
     """Readmit every node that a fault ever removed: a removal without a reply may have taken effect later.
 
     What the system refuses although it has a leader is its own bug, and goes into the notes instead of the errors. But
@@ -141,6 +166,7 @@ def _readmit_all(active: ActiveFaults) -> Errors:
     count while another node may be in the way.
     """
     notes = active.notes(MembershipNotes)
+    notes.is_given_up = False
     failed: dict[str, Exception] = {}
     again = sorted(notes.removed, key=lambda name: (name not in notes.rejoining, name))
     for _ in range(len(notes.removed) + 1):
@@ -151,6 +177,8 @@ def _readmit_all(active: ActiveFaults) -> Errors:
             try:
                 readmit(active, node, within_s=active.admin.timeout_s)
             except Exception as error:  # a client call: the others must be readmitted, too
+                if gives_up_members(active):
+                    return {}
                 if not active.has_no_leader():
                     failed[name] = error
                     if _has_exited_since(active, name):
@@ -202,7 +230,7 @@ def _keep_one_old(
 
 
 STATES["wiped"] = State(disk=True)
-STATES["out"] = State(do=_remove, undo=readmit, finish=_readmit_all, gone=True, ends=True)
+STATES["out"] = State(do=_remove, undo=readmit, finish=readmit_all, gone=True, ends=True)
 
 
 @dataclass(frozen=True)
@@ -261,7 +289,9 @@ class RemoveMember(StateFault):
             accounts = active.admin.accounts()
             removed = [name for name in plan.targets if any(name not in voters for voters in accounts.values())]
             voters = min(accounts.values(), key=len, default=())
-            return Probe(bool(removed), {"voters": list(voters), "removed": removed})
+            unaware = [name for name in active.names if not set(removed).isdisjoint(accounts.get(name, removed))]
+            index = max(active.admin.last_index(without=unaware).values(), default=None) if removed else None
+            return Probe(bool(removed), {"voters": list(voters), "removed": removed, "index": index})
 
         return probe_until(observe, active, REPORTED_WITHIN_S)
 

@@ -13,7 +13,6 @@ from capsize.nemesis.executor import Nemesis
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.schedule import Step
 from capsize.run.cluster_run import ClusterRun
-from capsize.run.phases.ending import Ending
 from capsize.waiter import Waiter
 
 WAIT_S = 60.0
@@ -54,7 +53,7 @@ class ByHand:
 
 def without_last_elections() -> AbstractContextManager[object]:
     """Let a default run in this block end without making each voter lead. In a `World`, every such try fails."""
-    return patch.object(Ending, "_look_at_every_node", lambda ending: None)
+    return patch("capsize.run.experiments.each_voter_leads", lambda session: None)
 
 
 @contextlib.contextmanager

@@ -31,7 +31,7 @@ WRITE, READ = Invocation("write", 1, 5), Invocation("read", 1)
         "capsize.run.monitors.status_poller.StatusPoller.hear",
         "capsize.run.monitors.machine_watch.MachineWatch.measure",
         "capsize.run.liveness.liveness_mode.LivenessMode._check_for_stall",
-        "capsize.run.phases.ending.Ending._recover",
+        "capsize.run.phases.ending.Ending._await_leader",
         "capsize.run.phases.ending.Ending._has_proved_stall",
     ],
 )
@@ -52,7 +52,7 @@ def test_an_anomaly_before_a_shared_process_id_is_reported(tmp_path, monkeypatch
         ending._recorder.invoke(10**9, READ, "n1")
         ending._recorder.live.history()
 
-    monkeypatch.setattr(Ending, "_compare_replicas", share_an_id)
+    monkeypatch.setattr(Ending, "_compare", share_an_id)
     world = World()
     world.bugs = {"lossy"}
     with load_lasts_until(lambda session: world.writes >= LOSSY_WRITES):
@@ -67,7 +67,7 @@ def test_an_anomaly_before_a_shared_process_id_is_reported(tmp_path, monkeypatch
 @pytest.mark.slow
 @pytest.mark.realtime
 def test_an_error_of_the_adapter_is_raised_after_the_logs_are_collected(tmp_path, monkeypatch):
-    monkeypatch.setattr(Ending, "_recover", Mock(side_effect=AdapterError("broken")))
+    monkeypatch.setattr(Ending, "_await_leader", Mock(side_effect=AdapterError("broken")))
     with pytest.raises(AdapterError):
         execute(tmp_path, World(), faults=("none",), time_limit_s=1.0)
     assert store.read_json(tmp_path / "store" / "latest" / store.RUN)["not_collected"] == []

@@ -166,10 +166,13 @@ class Roster:
             return named[-1]
         return next(iter(self._first_and_last), self._nodes)
 
-    def is_majority(self, nodes: Collection[str], time_ns: int) -> bool:
+    def is_majority(
+        self, nodes: Collection[str], time_ns: int, *, added: Collection[str] = (), removed: Collection[str] = ()
+    ) -> bool:
         """Return whether these nodes, without the excused ones, certainly hold a majority of the votes at a time.
 
         Nodes learn of a change at different times, so that must be so for the voters that each of them named last.
+        With one group, the nodes in `added` have a vote whatever was named, unless they are in `removed`.
         """
         working = frozenset(nodes) - self.excused(time_ns).keys()
         last = {node: voters for at_ns, node, voters in self._named if at_ns <= time_ns}
@@ -182,7 +185,7 @@ class Roster:
         if not possible and self.moves_votes:  # any three nodes may be the voters
             return len(self._nodes - working) <= (1 if len(self._nodes) >= MIN_VOTERS else 0)
         possible = possible or list(last.values()) or self._first_and_last or self._guessed_voters(time_ns)
-        return all(is_majority_of(voters, working) for voters in possible)
+        return all(is_majority_of(voters.union(added).difference(removed), working) for voters in possible)
 
     def may_be_majority(
         self,

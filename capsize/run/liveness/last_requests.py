@@ -36,11 +36,14 @@ SWEEP_TIMEOUTS = 10
 
 
 class LastRequests:
-    """Create it when all faults are healed. `has_stalled`: a stall is proved, so nothing lengthens the waits."""
+    """Create it when all faults are healed. `has_stalled`: a stall is proved, so nothing lengthens the waits.
 
-    def __init__(self, probes: Probes, waiter: Waiter, *, has_stalled: bool) -> None:
+    `waited_s` is how long earlier steps have already waited for the cluster.
+    """
+
+    def __init__(self, probes: Probes, waiter: Waiter, *, has_stalled: bool, waited_s: float = 0.0) -> None:
         self._probes, self._now_ns, self._waiter = probes, probes.clock.now_ns, waiter
-        self._healed_ns = probes.clock.now_ns()
+        self._healed_ns = probes.clock.now_ns() - ns(waited_s)
         self._node_s = probes.limits.after_heal_s(of_cluster=False)
         self._cluster_s = probes.limits.after_heal_s(of_cluster=not has_stalled)
         self._has_stalled = has_stalled
@@ -71,8 +74,8 @@ class LastRequests:
         dead = self.dead()
         return bool(dead) and not self._probes.deadlines.may_be_majority(set(self._probes.nodes) - dead)
 
-    def send(self, groups: Sequence[Probes] = (), *, only_failing: bool = False) -> bool:
-        """Run the experiments for each of these groups, then for the cluster; return False if a member is still behind.
+    def send(self, groups: Sequence[Probes] = (), *, only_failing: bool = False) -> None:
+        """Run the experiments for each of these groups, and then for the cluster.
 
         The first group that fails ends them: each further one could take as long. With `only_failing`, answers are
         still to be checked, so the objects get only the changes that the load has left failing.
@@ -89,8 +92,8 @@ class LastRequests:
             ]
             self.has_failed |= any(last.has_failed for last in batch)
             if not all(caught_up) or self.has_failed or self._waiter.is_cancelled:
-                return all(caught_up)
-        return self._send(only_failing)
+                return
+        self._send(only_failing)
 
     def ask_for_reads(self) -> None:
         """Ask for the duties that change nothing. Call it after `send` with `only_failing`, and the final reads."""

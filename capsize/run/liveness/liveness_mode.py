@@ -225,7 +225,7 @@ class LivenessMode:
     def _find_suspects(self, probes: Probes, sides: Sequence[Sequence[str]]) -> tuple[Period | None, list[Suspect]]:
         period = self._find_period(probes, sides)
         suspects = [] if period is None else self._suspects(probes, period.majority, period.side, period.start_ns)
-        if period is not None and period.conditions:  # a single node may be cut off from the leader
+        if period is not None and not period.do_nodes_owe:
             suspects = [suspect for suspect in suspects if suspect.name == MAJORITY_STALLED]
         if suspects and self._have_all_served(suspects):
             self._not_before_ns[probes.group], suspects = self._clock.now_ns(), []

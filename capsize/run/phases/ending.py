@@ -1,372 +1,306 @@
-"""The end of a run: every step from the last heal to the collected logs, in order.
+"""The end of a test: heal, wait for service, read, compare, and collect. A failure skips what is left of the waits.
 
-The order follows one rule: no change reaches an object between the final reads and the last comparison of its state.
-A workload whose state is not compared gets all its duties right after the final reads. Otherwise they come in three
-parts. The changes that were failing come before the final reads, because the restarts of the comparison might cure
-them. The reads follow the final reads. All other changes come last, where they also show state that no query does.
+No change reaches an object between the final reads and the last comparison of its state. A workload whose state is
+not compared gets all its duties right after the final reads. Otherwise they come in three parts. The changes that were
+failing come before the final reads, because the restarts of the comparison might cure them. The reads follow the final
+reads. All other changes come last, where they also show state that no query does.
 """
 
 from collections.abc import Callable
-from dataclasses import dataclass
 from functools import cached_property, partial
 
+from capsize.checker.cluster.health import UNSERVED_S
 from capsize.checker.cluster.trouble import find_troubles
 from capsize.checker.liveness.after_heal import CATCH_UP, stuck_nodes
 from capsize.checker.liveness.duty import Duty
 from capsize.checker.liveness.limits import MIN_LIMIT_S
-from capsize.checker.survival.stages import SurvivalStep
 from capsize.cluster.client import in_background
-from capsize.errors import AdapterError, BackendError
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import freeze
-from capsize.run.clients.hidden_retries import NOTE, retries_writes
 from capsize.run.cluster_run import ClusterRun
+from capsize.run.experiments import detect_hidden_retries, list_experiments, skip_state
 from capsize.run.liveness.last_requests import LastRequests
 from capsize.run.output.progress_listener import Phase
 from capsize.run.output.results import proves_stall
 from capsize.run.output.stacks import collect_at_end
 from capsize.run.phases.final_members import record_members
 from capsize.run.phases.teardown import compare_replicas, detect_starvation, recover, unreachable
-from capsize.run.plan.missing_hooks import is_users_own
-from capsize.run.plan.setup import LastCheck
-from capsize.run.scenarios.player import ScenarioPlayer
 from capsize.run.scenarios.session import Session
-from capsize.run.survival.experiment import SurvivalExperiment
-from capsize.run.survival.steps import Steps
 from capsize.run.timers.steps import TimeSteps
 from capsize.text.progress_lines import warning
 from capsize.workloads.framework.spec_workload import SpecWorkload
 
 COMMIT_S = 1.0
-CRASHED_REPLICAS_S = 0.5
-"""How long the replicas are compared if an anomaly has ended the load and a node is down: they can never all agree.
-
-With `--ignore` the run may yet pass, so the live replicas get their usual time.
-"""
-
-
-@dataclass(frozen=True, slots=True)
-class EndingStep:
-    """One step of the end. After a signal, only those run that are `always` needed."""
-
-    take: Callable[[], object]
-    waits_for: str
-    """The reason under which run.json has its time, apart from the waits that name their own."""
-    always: bool = False
+EVIDENCE_S = 2.0
+"""After a wrong answer, the final reads get this time from their first answer on, and so do the replicas to agree."""
+STALLED = "the cluster had stalled"
 
 
 class Ending:
-    """Ends one session. Afterwards the run can be checked.
-
-    An anomaly settles the verdict, so the state is then compared only with `--ignore`.
-    """
+    """Ends one test. Afterwards its history is closed, and can be checked."""
 
     _last: LastRequests
 
-    def __init__(self, session: ClusterRun, scenarios: ScenarioPlayer | None = None) -> None:
-        self._session, self._scenarios = session, scenarios
-        self._cluster, self._recorder, self._waiter = session.cluster, session.recorder, session.waiter
-        self._checks = session.plan.setup.last_checks
+    def __init__(self, test: ClusterRun, session: Session | None = None) -> None:
+        self._test, self._given_session = test, session
+        self._cluster, self._recorder, self._waiter = test.cluster, test.recorder, test.waiter
         self._serves = False
         """Whether the cluster has answered a final read."""
-        self._catch_up_s = session.config.recovery_timeout_s
-        """How long a replica that is behind may still take."""
+        self._unserved_s = 0.0
+        """How long earlier steps have waited for a leader to undo a change of members."""
         self._is_history_closed = False
-        self._compares_state = session.observer is not None
-        self._was_stopped = "stopped" in session.record.metadata
-        """Whether an anomaly has ended the load."""
-        self._wrong_key = freeze(JsonObject(session.record.metadata).child("stopped").get("key"))
         self._has_restarted_stalled_nodes = False
-        self._time_steps = TimeSteps.of(session) if session.clients.loads else None
-        self._is_fit = False
-        """Whether the cluster can take further requests after the comparison of its state."""
 
     @cached_property
-    def _idle_steps(self) -> Steps:
-        if self._scenarios is not None:
-            return Steps(self._scenarios.session)
-        session = Session(self._session)
+    def _session(self) -> Session:
+        if self._given_session is not None:
+            return self._given_session
+        session = Session(self._test)
         session.connect()
-        return Steps(session)
-
-    def steps(self) -> list[EndingStep]:
-        """Return the steps in their order."""
-        return [
-            EndingStep(self._session.quiesce, "the last heal", always=True),
-            EndingStep(self._recover, "a leader"),
-            EndingStep(self._send_failing_changes, "the duties"),
-            EndingStep(self._await_events, "events"),
-            EndingStep(self._let_settle, "the workload to settle"),
-            EndingStep(self._commit_once_more, "a write"),
-            EndingStep(self._read_finally, "the final reads"),
-            EndingStep(self._ask_for_duties, "the duties"),
-            EndingStep(self._compare_replicas, "the replicas to agree"),
-            EndingStep(self._compare_members, "the members to agree"),
-            EndingStep(self._look_at_every_node, "each node to lead"),
-            EndingStep(self._report_unreachable_nodes, "the hosts", always=True),
-            EndingStep(self._detect_hidden_retries, "the test for hidden retries"),
-            EndingStep(self._session.poller.detect_restart_loops, "the test for restart loops"),
-            EndingStep(self._stop_watching, "the clients to close", always=True),
-            EndingStep(self._compare_state, "the comparison of the state", always=True),
-            EndingStep(self._test_deadlines, "timers"),
-            EndingStep(self._send_remaining_changes, "the duties"),
-            EndingStep(self._close_history, "the history to close", always=True),
-            EndingStep(self._collect_evidence, "the logs", always=True),
-        ]
+        return session
 
     def run(self) -> None:
-        """Take the steps. Raises CapsizeError if the store, the backend or the user's code has failed."""
-        session = self._session
-        with session.advise_on_errors():
-            for step in self.steps():
-                if step.always or not self._waiter.is_cancelled:
-                    self._take(step)
-        session.show_only(Phase.CHECKING)
+        """End the test. Raises CapsizeError if the store, the backend or the user's code has failed."""
+        test = self._test
+        with test.advise_on_errors():
+            self._take("the last heal", self._heal, always=True)
+            if test.is_decided or (self._has_stuck_member() and not test.config.ignores_anomalies):
+                self._take("the final reads", self._read_evidence)
+            else:
+                self._check_healed_cluster()
+            self._take("the history to close", self._close_history, always=True)
+            self._take("the logs", self._collect_evidence, always=True)
+        test.show_only(Phase.CHECKING)
 
-    def _take(self, step: EndingStep) -> None:
-        session = self._session
-        with session.surviving_bugs(), self._waiter.measure(step.waits_for):
-            step.take()
+    def _take(self, waits_for: str, step: Callable[[], object], *, always: bool = False) -> None:
+        """Take a step; after a signal, only one that is `always` needed. run.json has its time under `waits_for`."""
+        test = self._test
+        if self._waiter.is_cancelled and not always:
+            return
+        with test.surviving_bugs(), self._waiter.measure(waits_for):
+            step()
             if not self._is_history_closed:
-                session.raise_failure()
+                test.raise_failure()
         if not self._is_history_closed:
-            session.report_interruption()
+            test.report_interruption()
 
-    def _recover(self) -> None:
+    def _heal(self) -> None:
+        test = self._test
+        test.quiesce()
+        self._unserved_s = test.service.unserved_s() if test.has_removed_members else 0.0
+        self._recorder.phase("recover", **({UNSERVED_S: round(self._unserved_s, 1)} if self._unserved_s else {}))
+        has_stalled = test.liveness.has_stalled
+        self._last = LastRequests(test.probes, self._waiter, has_stalled=has_stalled, waited_s=self._unserved_s)
+
+    # -- after a failure ---------------------------------------------------------------------------------------------
+    def _read_evidence(self) -> None:
+        """Commit one entry and read once more, which tells a stale read from a lost write. A stall needs neither."""
+        test, limits = self._test, self._test.probes.limits
+        test.record_stop()
+        test.poller.detect_crashes()
+        if test.liveness.has_stalled or self._last.is_hopeless():
+            test.poller.detect_restart_loops()
+            return
+        end_s = self._waiter.now_s() + limits.usual_s
+        if "status" in test.plan.system.capabilities():
+            self._waiter.until(lambda: self._cluster.leader()[0], limits.usual_s, "a leader")
+        self._let_settle()
+        self._write_once(COMMIT_S)
+        self._read_keys(EVIDENCE_S, first_within_s=end_s - self._waiter.now_s())
+        if self._serves and test.first_anomaly is not None:
+            compare_replicas(self._cluster, self._recorder, waiter=self._waiter, within_s=EVIDENCE_S)
+            detect_hidden_retries(self._session)
+
+    def _write_once(self, within_s: float) -> bool:
+        """Send a probe to the leader; return whether it succeeded in time."""
+        probes, (leader, _) = self._test.probes, self._cluster.leader()
+        if not probes.can_write:
+            return False
+        nodes = sorted(probes.limits.with_clients(probes.nodes), key=lambda node: leader is None or node != leader.name)
+        written = in_background("write", partial(probes.probe, Duty(), nodes[0]))
+        return self._waiter.until(written.done, within_s, "a write", every_s=0.02) and written.result() is None
+
+    # -- while the test may still pass -------------------------------------------------------------------------------
+    def _check_healed_cluster(self) -> None:
+        test = self._test
+        self._take("a leader", self._await_leader)
+        if test.liveness.has_stalled and test.has_removed_members:
+            self._take("a change of members", self._readmit_members)
+            if test.has_removed_members:
+                return
+        self._take("the duties", self._send_failing_changes)
+        self._take("events", self._await_events)
+        self._take("the workload to settle", self._let_settle)
+        self._take("the final reads", self._read_finally)
+        if self._serves:
+            self._take("the duties", self._compare)
+            self._take("the test for hidden retries", lambda: detect_hidden_retries(self._session))
+        self._take("the test for restart loops", test.poller.detect_restart_loops)
+        for waits_for, experiment in list_experiments(test):
+            if self._why_no_experiment() is None:
+                self._has_restarted_stalled_nodes = test.observer is not None and self._has_stalled()
+                self._take(waits_for, partial(experiment, self._session))
+        if test.observer is not None and test.observer.is_fit:
+            self._take("the duties", self._send_remaining_changes)
+
+    def _await_leader(self) -> None:
         """Restart the nodes that ended by themselves, and wait for a leader."""
-        session = self._session
-        self._recorder.phase("recover")
-        self._last = LastRequests(session.probes, self._waiter, has_stalled=session.liveness.has_stalled)
+        test = self._test
         recover(
             self._cluster,
             self._recorder,
-            session.poller,
+            test.poller,
             within_s=self._last.cluster_left_s(),
             waiter=self._waiter,
-            log=session.log,
-            on_poll=lambda: session.show(Phase.RECOVERY),
+            log=test.log,
+            on_poll=lambda: test.show(Phase.RECOVERY),
             is_hopeless=self._last.is_hopeless,
         )
 
+    def _readmit_members(self) -> None:
+        """Add the members that a stall has left removed, if the cluster serves again."""
+        test = self._test
+        if self._cluster.leader()[0] is not None and self._write_once(test.probes.limits.usual_s):
+            test.readmit_members()
+        else:
+            test.record_stop()
+
     def _send_failing_changes(self) -> None:
         """Before a comparison of the state: send the last writes, and the changes that the load has left failing."""
-        if self._compares_state and not self._was_stopped and not self._last.is_hopeless():
-            self._session.clients.resume_probes()
-            self._send_last_requests(only_failing=True)
-            self._session.clients.end_probes()
-
-    def _send_last_requests(self, *, only_failing: bool) -> None:
-        self._session.show(Phase.FINAL_REQUESTS)
-        if not self._last.send(self._session.groups.current(), only_failing=only_failing):
-            self._catch_up_s = 0.0  # the replicas have had their time
+        test = self._test
+        if test.observer is not None and not self._last.is_hopeless():
+            test.show(Phase.FINAL_REQUESTS)
+            test.clients.resume_probes()
+            self._last.send(test.groups.current(), only_failing=True)
+            test.clients.end_probes()
 
     def _await_events(self) -> None:
-        has_stalled = self._session.liveness.has_stalled or self._last.has_failed or self._last.is_hopeless()
-        if self._time_steps is not None and not self._was_stopped and not has_stalled:
-            self._time_steps.let_watchers_catch_up()
+        test = self._test
+        has_stalled = test.liveness.has_stalled or self._last.has_failed or self._last.is_hopeless()
+        if test.clients.loads and not has_stalled and (steps := TimeSteps.of(test)) is not None:
+            steps.let_watchers_catch_up()
 
     def _let_settle(self) -> None:
-        if settles_s := self._session.plan.workload.settles_s:
-            self._session.show(Phase.FINAL_REQUESTS)
+        if settles_s := self._test.plan.workload.settles_s:
+            self._test.show(Phase.FINAL_REQUESTS)
             self._waiter.sleep(settles_s, "the workload to settle")
 
-    def _commit_once_more(self) -> None:
-        """After a wrong answer, commit one entry: the final reads then tell a stale read from a lost write."""
-        probes, (leader, _) = self._session.probes, self._session.poller.current
-        if self._wrong_key is None or not probes.can_write:
-            return
-        nodes = sorted(probes.limits.with_clients(probes.nodes), key=lambda node: node != leader)
-        written = in_background("write", partial(probes.probe, Duty(), nodes[0]))
-        self._waiter.result_of(written.done, COMMIT_S, "a write", every_s=0.02)
-
     def _read_finally(self) -> None:
-        """Read every key on every node. Of the keys of scenarios, only one with a wrong answer is read."""
-        session, last, probes = self._session, self._last, self._session.probes
+        """Read every key on every node. A cluster that has used up its time gets only a last try."""
+        test, last, probes = self._test, self._last, self._test.probes
+        first_within_s = last.cluster_left_s()
+        is_late = last.has_failed or not first_within_s
+        least_s = probes.limits.usual_s if is_late else test.config.recovery_timeout_s
+        if not self._read_keys(max(least_s, last.nodes_left_s()), first_within_s) or self._waiter.is_cancelled:
+            return
+        detect_starvation(self._cluster, self._recorder)
+        if not self._serves and not last.is_hopeless():
+            read = test.plan.workload.final_reads(list(self._recorder.keys.values()))[0]
+            probes.try_new_process(Duty(is_read=True), probes.limits.with_clients(probes.nodes), read)
+
+    def _read_keys(self, timeout_s: float, first_within_s: float) -> int:
+        """Return the number of missing answers. Of the keys of scenarios, only one with a wrong answer is read."""
+        test, last, probes = self._test, self._last, self._test.probes
         one_refusal = probes.reads.only_leaders_serve and not probes.limits.spans_groups
-        keys, workload = list(self._recorder.keys.values()), session.plan.workload
-        if self._wrong_key in self._recorder.scripted:
-            keys.insert(0, self._wrong_key)
+        keys, workload = list(self._recorder.keys.values()), test.plan.workload
+        if test.first_anomaly is not None and (wrong := freeze(test.first_anomaly.key)) in self._recorder.scripted:
+            keys.insert(0, wrong)
         unreadable = workload.without_query(keys) if isinstance(workload, SpecWorkload) else []
         self._recorder.phase("final", one_refusal=one_refusal, **({"without_query": unreadable} if unreadable else {}))
-        session.show(Phase.FINAL_READS)
-        readers = session.clients.loads[-1] if session.clients.loads else session.clients.new_load()
+        test.show(Phase.FINAL_READS)
+        readers = test.clients.loads[-1] if test.clients.loads else test.clients.new_load()
         answered = self._recorder.outcomes["ok"]
-        least_s = probes.limits.usual_s if last.has_failed else session.config.recovery_timeout_s
         left = readers.read_finally(
             keys,
-            timeout_s=max(least_s, last.nodes_left_s()) + 0.02 * len(keys),
+            timeout_s=timeout_s + 0.02 * len(keys),
             waiter=self._waiter,
-            on_poll=lambda left: session.show(Phase.FINAL_READS, left),
+            on_poll=lambda left: test.show(Phase.FINAL_READS, left),
             patient=not one_refusal,
-            first_within_s=last.cluster_left_s(),
+            first_within_s=first_within_s,
             dead=lambda: probes.nodes if last.is_hopeless() else last.dead(),
         )
         self._serves = self._recorder.outcomes["ok"] > answered or not keys
-        if left:
-            session.log(warning(f"{left} final reads got no answer"))
-        if left and not self._waiter.is_cancelled:
-            detect_starvation(self._cluster, self._recorder)
-            if not self._serves and not last.is_hopeless():
-                read = session.plan.workload.final_reads(keys)[0]
-                probes.try_new_process(Duty(is_read=True), probes.limits.with_clients(probes.nodes), read)
+        if left and not test.is_decided:
+            test.log(warning(f"{left} final reads got no answer"))
+        return left
 
-    def _ask_for_duties(self) -> None:
-        """Ask new clients for all that was served before; before a comparison of the state, only for the reads."""
-        if self._serves and not self._compares_state:
-            self._send_last_requests(only_failing=False)
-        elif self._serves and not self._was_stopped:
-            self._last.ask_for_reads()
-
-    def _compare_replicas(self) -> None:
-        if self._was_stopped and self._last.dead() and not self._session.config.ignores_anomalies:
-            compare_replicas(self._cluster, self._recorder, waiter=self._waiter, within_s=CRASHED_REPLICAS_S)
+    def _compare(self) -> None:
+        """Ask new clients for all that was served before, and then compare the replicas and the members."""
+        test, last = self._test, self._last
+        if test.observer is None:
+            test.show(Phase.FINAL_REQUESTS)
+            last.send(test.groups.current())
         else:
-            compare_replicas(self._cluster, self._recorder, waiter=self._waiter, recovery_s=self._catch_up_s)
-
-    def _compare_members(self) -> None:
-        if self._serves:  # without a leader, no node can learn of a change
+            last.ask_for_reads()
+        has_waited = self._has_stuck_member()
+        if has_waited and not test.config.ignores_anomalies:
+            return
+        within_s = 0.0 if has_waited or last.has_failed else test.config.recovery_timeout_s
+        with self._waiter.measure("the replicas to agree"):
+            compare_replicas(self._cluster, self._recorder, waiter=self._waiter, recovery_s=within_s)
+        with self._waiter.measure("the members to agree"):
             record_members(
-                self._cluster,
-                self._session.active,
-                self._recorder,
-                self._session.first_members,
-                waiter=self._waiter,
-                within_s=self._catch_up_s,
+                self._cluster, test.active, self._recorder, test.first_members, waiter=self._waiter, within_s=within_s
             )
 
-    def _look_at_every_node(self) -> None:
-        """Make each voter lead and query it, if the schedule says so.
-
-        An election might repair a problem, so this comes after all checks that could find such a problem.
-        """
-        session, plan = self._session, self._session.plan
-        if self._scenarios is None or not plan.schedule.every_node or self._why_no_comparison():
-            return
-        if "status" in plan.system.capabilities() and not plan.workload.settles_s and self._scenarios.problem is None:
-            session.show(Phase.FINAL_READS, "each voter to lead and answer")
-            session.clients.resume_probes()
-            self._scenarios.look_at_every_node()
-            session.clients.end_probes()
-
-    def _report_unreachable_nodes(self) -> None:
-        for problem in unreachable(self._cluster):
-            self._session.nemesis.report(problem)
-
-    def _detect_hidden_retries(self) -> None:
-        """Add a note if the client of a user's own adapter repeats writes."""
-        leader, _ = self._session.poller.current
-        is_due = LastCheck.HIDDEN_RETRIES in self._checks and is_users_own(self._session.config.system)
-        if is_due and retries_writes(self._cluster, leader):
-            self._session.warn(NOTE)
-
-    def _stop_watching(self) -> None:
-        """End the polls: the next step restarts nodes outside any fault."""
-        session = self._session
-        session.groups.keys.stop()
-        if session.groups.keys.error is not None:
-            session.warn(f"the adapter's group_of never answered: {session.groups.keys.error}")
-        session.poller.stop()
-        session.voters.stop()
-        session.clients.close()
-
-    def _compare_state(self) -> None:
-        """Compare the answers of the nodes, also after a change of leader, restarts and a snapshot."""
-        session, observer = self._session, self._session.observer
-        if observer is None:
-            return
-        if reason := self._why_no_comparison():
-            observer.begin(SurvivalStep.LOAD, skipped=reason)
-            return
-        if session.liveness.has_stalled or self._has_stuck_member():
-            if not session.config.ignores_anomalies:
-                observer.begin(SurvivalStep.LOAD, skipped="the cluster had stalled")
-                return
-            self._has_restarted_stalled_nodes = True
-        self._recorder.phase("survival", nodes=list(session.active.names))
-        experiment = SurvivalExperiment(
-            session.plan,
-            self._cluster,
-            self._recorder,
-            session.clock,
-            waiter=self._waiter,
-            observer=observer,
-            steps=self._idle_steps,
-        )
-        try:
-            self._is_fit = experiment.run(takes_steps=LastCheck.STATE in self._checks)
-        except (AdapterError, BackendError) as error:  # the verdict on the load stands
-            session.nemesis.report(f"the check of the state broke off: {error}")
-        session.poller.detect_crashes()
-
-    def _why_no_comparison(self) -> str | None:
-        session = self._session
-        if self._waiter.is_cancelled or self._was_stopped:
+    def _why_no_experiment(self) -> str | None:
+        """An anomaly settles the verdict, so the experiments then run only with `--ignore`."""
+        test, ignores_anomalies = self._test, self._test.config.ignores_anomalies
+        if self._waiter.is_cancelled or test.first_anomaly is not None:
             return "the run ended early"
-        ignores_anomalies = session.config.ignores_anomalies
-        if self._last.has_failed or not self._serves or (session.liveness.has_stalled and not ignores_anomalies):
-            return "the cluster had stalled"
-        if crashed := sorted(self._last.dead() if ignores_anomalies else session.probes.deadlines.crashed()):
+        if self._last.has_failed or not self._serves or (self._has_stalled() and not ignores_anomalies):
+            return STALLED
+        if crashed := sorted(self._last.dead() if ignores_anomalies else test.probes.deadlines.crashed()):
             return f"the run was already invalid: {crashed[0]} had crashed"
         return None
 
+    def _has_stalled(self) -> bool:
+        return self._test.liveness.has_stalled or self._has_stuck_member()
+
     def _has_stuck_member(self) -> bool:
-        """Return whether a member has not caught up after the last heal. A restart would destroy its stacks."""
+        """Return whether a member has not caught up without any fault. A restart would destroy its stacks."""
         with self._recorder.live.timeline() as timeline:
             return any(stuck_nodes(JsonObject.of(line.value)) for line in timeline.lines(CATCH_UP))
 
-    def _test_deadlines(self) -> None:
-        """Let old and new timers run out, and then read the events on each node."""
-        if self._time_steps is None or LastCheck.DEADLINES not in self._checks or self._why_no_comparison():
-            return
-        observer = self._session.observer
-        if observer is not None and observer.is_over and not self._session.config.ignores_anomalies:
-            return
-        try:
-            if self._is_fit and not self._time_steps.restart_with_timers(self._idle_steps):
-                return
-            self._session.poller.start()
-            self._time_steps.test_deadlines()
-            self._time_steps.read_events()
-        finally:
-            self._session.poller.stop()
-            self._session.clients.close()
-
     def _send_remaining_changes(self) -> None:
         """After the comparison of the state: send each kind of change again, to each object."""
-        if self._is_fit:
-            self._session.show_only(Phase.FINAL_REQUESTS)
-            self._session.clients.resume_probes()
-            self._last.ask_for_changes()
-            self._session.poller.detect_crashes()
+        test = self._test
+        test.show_only(Phase.FINAL_REQUESTS)
+        test.clients.resume_probes()
+        self._last.ask_for_changes()
+        test.poller.detect_crashes()
 
+    # -- always ------------------------------------------------------------------------------------------------------
     def _close_history(self) -> None:
-        self._is_history_closed = True
-        self._session.clients.end_probes()
-        self._session.groups.close()
-        self._session.watch.stop()
-        self._session.supervisor.stop()
-        self._recorder.phase("done")
-        self._recorder.close()
-        if self._recorder.failure is not None:  # the last fsync failed, so data may be missing on disk
-            raise self._recorder.failure
+        test = self._test
+        try:
+            for problem in unreachable(self._cluster):
+                test.nemesis.report(problem)
+            test.stop_watching()
+            is_early = self._waiter.is_cancelled or test.is_decided
+            skip_state(test, "the run ended early" if is_early else self._why_no_experiment() or STALLED)
+            test.report_interruption()
+        finally:
+            self._is_history_closed = True
+            test.close_history()
         with self._recorder.live.timeline() as timeline:
             troubles = list(find_troubles(timeline))
         for trouble in troubles:
-            self._session.warn(trouble.reason)
+            test.warn(trouble.reason)
 
     def _collect_evidence(self) -> None:
         """Collect logs and traces, and the servers' stacks after a stall."""
-        session = self._session
-        with session.surviving_bugs():
-            if not session.interruption.by and not self._has_restarted_stalled_nodes and self._has_proved_stall():
-                collect_at_end(self._cluster, session.record)
-        for problem in session.record.collect(session.plan, self._cluster):
-            session.log(warning(problem))
+        test = self._test
+        with test.surviving_bugs():
+            if not test.interruption.by and not self._has_restarted_stalled_nodes and self._has_proved_stall():
+                collect_at_end(self._cluster, test.record)
+        for problem in test.record.collect(test.plan, self._cluster):
+            test.log(warning(problem))
 
     def _has_proved_stall(self) -> bool:
-        """Return whether the closed history has a stall. A run that never had to wait needs no check for that."""
-        session = self._session
+        """Return whether the closed history has a stall. A test that never had to wait needs no check for that."""
+        test = self._test
         with self._recorder.live.timeline() as timeline:
-            ending_s = (session.clock.now_ns() - (timeline.began_ns("recover") or 0)) / 1e9
-        has_waited = session.liveness.has_stalled or ending_s >= MIN_LIMIT_S
-        return has_waited and proves_stall(session.record.folder, session.plan.workload)
+            ending_s = (test.clock.now_ns() - (timeline.began_ns("recover") or 0)) / 1e9
+        has_waited = self._has_stalled() or ending_s >= MIN_LIMIT_S
+        return has_waited and proves_stall(test.record.folder, test.plan.workload)

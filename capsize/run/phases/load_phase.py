@@ -17,8 +17,6 @@ FIRST_WRITE_S = 10.0
 """How long faults and time limit wait for the first acknowledged write: client programs may be slow to start."""
 LAST_START_S = 3.0
 """In the last seconds of the load, queues start no optional fault: the final reads would wait for its recovery."""
-ENDING_S = 3.0
-"""After an early stop, the final reads get this time beyond an election: they tell lost writes from stale reads."""
 LATE_S = 15.0
 """Extra seconds of load, at most, while a fault still waits for its target; never more than the time limit."""
 AFTER_SCENARIOS_S = 10.0
@@ -131,14 +129,12 @@ class LoadPhase:
     def _goes_on(self, seconds: float, reason: str) -> bool:
         """Wait a moment; return False if the load must end."""
         session = self._session
-        if session.failure is not None or session.liveness.has_stalled:
+        if session.failure is not None or session.has_failed or session.has_removed_members:
             return False
         if not session.waiter.sleep(seconds, "the end of a stall" if session.liveness.waits_for else reason):
             return False
         if self._early_stop is not None and (anomaly := self._early_stop.anomaly) is not None:
-            session.recorder.phase("stopped", at_s=round(anomaly.at_s, 3), operation=anomaly.operation)
-            session.record.update(stopped=anomaly.to_json())
-            session.log(f"stopped   {anomaly}")
+            session.record_stop(anomaly)
             return False
         return True
 
@@ -157,13 +153,6 @@ class LoadPhase:
             self._early_stop.stop()
             if config.stop_at_anomaly and (problem := self._early_stop.warning()):
                 session.log(warning(problem))
-        # A cluster that the bug has broken could take minutes more. To pass with --ignore, it must end properly.
-        has_failed = "stopped" in session.record.metadata or (config.stop_at_anomaly and session.liveness.has_stalled)
-        if has_failed and (config.stop_at_anomaly or not config.ignores_anomalies):
-            ending_s = ENDING_S + session.plan.system.election_s + session.plan.workload.settles_s
-            if not config.stop_at_anomaly:  # a single run is worth its final reads, even after split votes
-                ending_s += session.probes.limits.usual_s
-            session.end_within(ending_s, f"{ending_s:g} s after its first anomaly")
         if self._scenarios.problem is not None:
             session.record.update(**{PROBLEM: self._scenarios.problem})
         if config.is_open_ended and load_s - session.nemesis.clock.held_s > config.time_limit_s + LATE_S:

@@ -1,16 +1,40 @@
 """The last phase of a default run: each voter leads once, and is queried about everything that was written."""
 
+import contextlib
+
 from capsize.cluster.node import Node
 from capsize.errors import Refused
+from capsize.history.cluster.scenarios import EVERY_NODE
+from capsize.history.cluster.timeline import SCENARIO
 from capsize.history.operation import Invocation, Value, freeze
 from capsize.run.liveness.probe_client import REPEATED
+from capsize.run.output.progress_listener import Phase
 from capsize.run.plan.scenarios import OBJECTS_AT_ONCE
 from capsize.run.scenarios.manual_nemesis import NotLanded
+from capsize.run.scenarios.recording import Recording
 from capsize.run.scenarios.session import Session
 from capsize.text.formatting import count
 
 MAX_QUERIES = 250
 """The most queries that one node gets. If the run has written too many objects for that, a sample is queried."""
+
+
+def each_voter_leads(session: Session) -> None:
+    """Play `look_at_every_node` as a scenario of its own, after the load has ended."""
+    test, number = session.run, session.run.nemesis.next_number()
+    test.show(Phase.FINAL_READS, "each voter to lead and answer")
+    test.clients.resume_probes()
+    recording = Recording(test.recorder, EVERY_NODE, {"id": number, "step": SCENARIO})
+    with contextlib.suppress(NotLanded, Refused), recording.recorded(), session.playing(recording, number, test.waiter):
+        session.caught_up()
+        look_at_every_node(session)
+    if recording.seen.get("unasked") != {}:  # no later check would notice if the elections broke the cluster
+        with session.playing(None, number, test.waiter):
+            serves = _still_serves(session)
+        if not serves and not test.waiter.is_cancelled:
+            reason = "the cluster did not serve any more after its voters had been made to lead"
+            recording.write("heal-probe", landed=False, detail={"reason": reason})
+    test.clients.end_probes()
 
 
 def look_at_every_node(session: Session) -> None:
@@ -63,7 +87,7 @@ def _require_own_answers(session: Session, node: Node) -> None:
         raise Refused("the client chooses which node answers")
 
 
-def still_serves(session: Session) -> bool:
+def _still_serves(session: Session) -> bool:
     """Return whether the cluster has a leader and answers a query, within the time for several elections."""
     try:
         session.leader()

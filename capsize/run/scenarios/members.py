@@ -6,13 +6,14 @@ from collections.abc import Callable
 from concurrent.futures import Future
 from functools import partial
 
+from capsize.checker.liveness.member_changes import Stage
 from capsize.cluster.node import Node
 from capsize.errors import CapsizeError, Refused, UsageError, in_words
 from capsize.history.operation import Outcome
 from capsize.nemesis.active import ActiveFaults, Errors
 from capsize.nemesis.cluster_admin import is_refusal
 from capsize.nemesis.fault import Plan, Probe, Situation
-from capsize.nemesis.faults.membership import MembershipNotes, RemoveMember, WipeAndRejoin, readmit
+from capsize.nemesis.faults.membership import MembershipNotes, RemoveMember, WipeAndRejoin, readmit, record_change
 from capsize.run.scenarios.control import ClusterControl
 from capsize.run.scenarios.manual_nemesis import InjectedFault, NotLanded
 
@@ -42,6 +43,8 @@ class _OpenRemoval(_Removal):
         notes = active.notes(MembershipNotes)
         notes.removed.update(plan.targets)
         notes.open.update(plan.targets)
+        for name in plan.targets:
+            record_change(active, name, Stage.REMOVING)
         return active.hold(self.state, number, plan.targets, lambda node: None)
 
     def probe(self, plan: Plan, active: ActiveFaults) -> Probe:
@@ -114,6 +117,7 @@ class Members:
     def note_removed(self, node: Node) -> None:
         """Take the answer that the node's removal is committed."""
         self._notes.open.discard(node.name)
+        record_change(self._session.run.active, node.name, Stage.REMOVED)
 
     def begin_removal(self, node: Node, via: Node) -> Future[Outcome]:
         """Ask `via` once to remove the node, without waiting."""

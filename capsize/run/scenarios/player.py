@@ -7,7 +7,6 @@ from dataclasses import replace
 from functools import partial
 
 from capsize.errors import Refused, StoreError, UsageError, in_words, line_of
-from capsize.history.cluster.scenarios import EVERY_NODE
 from capsize.history.cluster.timeline import SCENARIO
 from capsize.nemesis.scenario import MAX_PLAY_S, Scenario
 from capsize.nemesis.step import Step
@@ -17,7 +16,6 @@ from capsize.run.plan.scenarios import SUBJECTS
 from capsize.run.plan.setup import Traits
 from capsize.run.scenarios.builtin import function_of
 from capsize.run.scenarios.control import LeftBehind
-from capsize.run.scenarios.every_node import look_at_every_node, still_serves
 from capsize.run.scenarios.manual_nemesis import NotLanded
 from capsize.run.scenarios.recording import NoSnapshot, Recording, WorthAnotherTry
 from capsize.run.scenarios.session import ExpectationFailed, Session
@@ -35,10 +33,7 @@ END_S = 10.0
 
 
 class ScenarioPlayer:
-    """Plays the scenarios of a run: call `start_scenarios`, poll `is_playing`, and then call `stop`.
-
-    Call `look_at_every_node` at the end of the run.
-    """
+    """Plays the scenarios of a run: call `start_scenarios`, poll `is_playing`, and then call `stop`."""
 
     def __init__(self, run: ClusterRun) -> None:
         self._current: str | None = None
@@ -68,7 +63,7 @@ class ScenarioPlayer:
 
     @property
     def is_playing(self) -> bool:
-        """Whether the scenarios, or the last look at every node, are still under way."""
+        """Whether the scenarios are still under way."""
         return self._thread is not None and self._thread.is_alive() and not self._is_abandoned
 
     @property
@@ -92,18 +87,6 @@ class ScenarioPlayer:
         requests.paused_load.pause(self._session.passing)
         self._thread = SupervisedThread("scenarios", self._play_all, seconds, has_anomaly)
         self._thread.start()
-
-    def look_at_every_node(self) -> None:
-        """Let each voter lead and answer, after the load has ended."""
-        number, self._waiter = self._run.nemesis.next_number(), self._run.waiter.child()
-        recording = Recording(self._run.recorder, EVERY_NODE, {"id": number, "step": SCENARIO})
-        self._play(recording, number, look_at_every_node, MAX_PLAY_S, tries=1)
-        if recording.seen.get("unasked") != {}:  # no later check would notice if the elections broke the cluster
-            with self._session.playing(None, number, self._waiter):
-                serves = still_serves(self._session)
-            if not serves and not self._waiter.is_cancelled:
-                reason = "the cluster did not serve any more after its voters had been made to lead"
-                recording.write("heal-probe", landed=False, detail={"reason": reason})
 
     def stop(self) -> None:
         """End the scenario that is under way, and begin no other."""
@@ -162,12 +145,12 @@ class ScenarioPlayer:
         within_s: float,
         *,
         tries: int,
-        kind: type[Scenario] | None = None,
+        kind: type[Scenario],
     ) -> None:
         """Play and record one scenario. An exception other than NotLanded or Refused makes the verdict unknown."""
         name, waiter, playing = recording.name, self._waiter.child(), self._waiter.child()
         self._current = name
-        users = None if kind is None else kind.function
+        users = kind.function
         SupervisedThread("scenario-limit", self._limit, recording, within_s, waiter, playing, users is not None).start()
         try:
             with self._waiter.measure(f"the scenario {name}"), recording.recorded():
@@ -212,7 +195,7 @@ class ScenarioPlayer:
         number: int,
         waiter: Waiter,
         tries: int,
-        kind: type[Scenario] | None,
+        kind: type[Scenario],
     ) -> None:
         """Call the scenario's function, and retry after NotLanded. Each try first waits for all voters to catch up."""
         session = self._session
@@ -225,7 +208,7 @@ class ScenarioPlayer:
                     session.require(not self._is_abandoned, ENDED)
                     if session.left_behind:
                         raise LeftBehind(f"{session.left_behind[0].name} did not catch up")
-                    if kind is not None and kind.function is not None and not session.has_used_subject:
+                    if kind.function is not None and not session.has_used_subject:
                         raise UsageError("its step has a target, which only follower() and subject_leader() return")
                 return
             except ExpectationFailed as failure:

@@ -62,6 +62,10 @@ class Observer:
         on_round: Callable[[], object],
         has_crash: Callable[[], object],
     ) -> None:
+        self.has_begun = False
+        """Whether the comparison has begun, or was skipped."""
+        self.is_fit = False
+        """Whether the cluster can take further requests after the comparison."""
         self._plan, self._recorder, self._clock = plan, recorder, clock
         self._waiter, self._on_round, self._has_crash = waiter, on_round, has_crash
         self._asker = Asker(cluster, plan.workload.query_rules, plan.config.timeout_s, waiter, recorder)
@@ -126,7 +130,7 @@ class Observer:
 
     def begin(self, step: SurvivalStep, **facts: Any) -> Stage:
         """Record that a step is over, or was `skipped`."""
-        line = {"step": step.value, **facts}
+        line, self.has_begun = {"step": step.value, **facts}, True
         self.requests.begin_stage()
         if self._modelled is not None and step in (SurvivalStep.COMMANDS, SurvivalStep.CONTROL):
             self._modelled.after_commands()

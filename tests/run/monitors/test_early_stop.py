@@ -29,7 +29,6 @@ from capsize.nemesis.schedule import Schedule
 from capsize.run.monitors import early_stop
 from capsize.run.monitors.early_stop import EarlyStop
 from capsize.run.phases import load_phase
-from capsize.run.phases.ending import Ending
 from tests.run.test_runner import execute
 
 
@@ -108,20 +107,6 @@ def test_what_looks_wrong_to_the_early_stop_alone_is_never_valid(
     finished = execute(tmp_path, World(), faults=(), time_limit_s=60.0, stop_at_anomaly=True)
     assert finished.verdict.valid == "unknown"
     assert finished.verdict.axes[Axis.SAFETY].valid is True
-
-
-@pytest.mark.realtime
-@pytest.mark.slow
-def test_after_the_anomaly_a_run_does_not_wait_for_a_broken_cluster(tmp_path, monkeypatch):
-    world = World()
-    world.bugs = {"lossy"}
-    monkeypatch.setattr(load_phase, "ENDING_S", 0.1)
-    monkeypatch.setattr(Ending, "_recover", lambda ending: ending._waiter.sleep(60, "a leader"))
-    finished = execute(tmp_path, world, faults=(), time_limit_s=60.0, stop_at_anomaly=True)
-    assert finished.verdict.axes[Axis.SAFETY].valid is False
-    assert finished.verdict.axes[Axis.LIVENESS].valid is not False
-    assert "s after its first anomaly" in finished.verdict.axes[Axis.COVERAGE].because[0]
-    assert not finished.interrupted, "a campaign goes on"
 
 
 @pytest.mark.realtime

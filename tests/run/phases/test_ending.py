@@ -14,6 +14,7 @@ from capsize.checker.liveness import limits
 from capsize.cluster.probe_requests import READY_KEY
 from capsize.config import RunConfig
 from capsize.history.operation import freeze, thaw
+from capsize.run.cluster_run import ClusterRun
 from capsize.run.plan.planner import CreatedCluster
 from capsize.run.runner import run
 from capsize.spec import Spec, command, query, unique
@@ -153,19 +154,20 @@ def test_a_member_that_is_stuck_is_not_restarted_before_its_stacks_are_taken(exe
     assert [order for order in orders_before[0] if order.startswith("kill")] == []
 
 
-def test_a_run_that_stops_at_an_anomaly_shortens_its_end_after_a_stall(execute, monkeypatch):
-    limits_s = []
-    monkeypatch.setattr(
-        "capsize.run.cluster_run.ClusterRun.end_within", lambda _, seconds, why: limits_s.append(seconds)
-    )
+@pytest.mark.parametrize("ignores_anomalies", [False, True])
+def test_after_a_stall_only_a_test_that_may_ignore_it_goes_on(execute, monkeypatch, ignores_anomalies):
+    healed, quiesce = [], ClusterRun.quiesce
+    monkeypatch.setattr(ClusterRun, "quiesce", lambda test: (healed.append(True), quiesce(test)))
+    monkeypatch.setattr("capsize.run.phases.load_phase.LoadPhase._random_s", lambda _: 60.0)
 
     def hangs(op, world, asked):
-        return len(asked) > SERVED_FIRST / 2 and not limits_s
+        return len(asked) > SERVED_FIRST and not healed
 
-    monkeypatch.setattr("capsize.run.phases.load_phase.LoadPhase._random_s", lambda _: 60.0)
-    verdict, _, _ = execute("fake_cluster:FakeSystem", "register", hangs, stop_at_anomaly=True)
+    verdict, lines, _ = execute("fake_cluster:FakeSystem", "register", hangs, ignores_anomalies=ignores_anomalies)
     expect_verdict(verdict.valid, False, verdict.axes)
-    assert len(limits_s) == 1
+    assert [anomaly.name for anomaly in verdict.anomalies] == ["majority-stalled"]
+    assert any(line.get("final") for line in lines) is ignores_anomalies
+    assert Ignored.of(verdict, ["majority-stalled"]).exit_code == (0 if ignores_anomalies else 2)
 
 
 def test_a_wrong_answer_is_read_again_after_one_more_commit(execute, monkeypatch):
@@ -181,22 +183,10 @@ def test_a_wrong_answer_is_read_again_after_one_more_commit(execute, monkeypatch
     assert any(line["f"] == "write-probe" for line in lines[stopped : first(lines, lambda line: line.get("final"))])
 
 
-@pytest.mark.parametrize("ignores_anomalies", [False, True])
-def test_beside_a_dead_node_replicas_are_compared_briefly_unless_the_run_may_pass(
-    execute, monkeypatch, ignores_anomalies
-):
-    waits = []
-    monkeypatch.setattr("capsize.run.phases.ending.compare_replicas", lambda *_, **given: waits.append(given))
-    monkeypatch.setattr("capsize.run.phases.ending.LastRequests.dead", lambda _: {"n3"})
-    monkeypatch.setattr(JobClient, "_apply", lambda client, op: -1 if op.f == "waiting" else None)
-    execute(f"{__name__}:JobServer", f"{__name__}:Jobs", stop_at_anomaly=True, ignores_anomalies=ignores_anomalies)
-    assert ["recovery_s" in given for given in waits] == [ignores_anomalies]
-
-
 @pytest.mark.parametrize("stalls", [False, True])
 def test_timers_are_awaited_unless_the_last_requests_have_failed(execute, monkeypatch, stalls):
     waits, recoveries = [], []
-    monkeypatch.setattr("capsize.run.phases.ending.TimeSteps.test_deadlines", lambda steps: waits.append(steps))
+    monkeypatch.setattr("capsize.run.timers.steps.TimeSteps.test_deadlines", lambda steps: waits.append(steps))
     monkeypatch.setattr("capsize.run.phases.ending.recover", lambda cluster, *_, **__: recoveries.append(cluster))
     execute(f"{__name__}:JobServer", f"{__name__}:ExpiringJobs", lambda *_: stalls and recoveries)
     assert bool(waits) is not stalls
@@ -205,7 +195,7 @@ def test_timers_are_awaited_unless_the_last_requests_have_failed(execute, monkey
 @pytest.mark.parametrize("ignores_anomalies", [False, True])
 def test_no_timer_is_awaited_once_the_verdict_is_certain(execute, monkeypatch, ignores_anomalies):
     waits = []
-    monkeypatch.setattr("capsize.run.phases.ending.TimeSteps.test_deadlines", lambda steps: waits.append(steps))
+    monkeypatch.setattr("capsize.run.timers.steps.TimeSteps.test_deadlines", lambda steps: waits.append(steps))
     monkeypatch.setattr(JobClient, "_apply", lambda client, op: -1 if op.f == "waiting" else None)
     verdict, _, _ = execute(f"{__name__}:JobServer", f"{__name__}:ExpiringJobs", ignores_anomalies=ignores_anomalies)
     assert verdict.valid is False

@@ -18,12 +18,12 @@ from capsize.history.cluster.timeline import Timeline
 from capsize.history.verdict import Axis
 from capsize.nemesis.faults import find
 from capsize.run.clients.answer import Answer
-from capsize.run.phases.ending import Ending
 from capsize.run.plan.planner import CreatedCluster
 from capsize.run.plan.setup import Setup
 from capsize.run.runner import run
 from capsize.run.scenarios import player
 from capsize.run.scenarios.builtin import FUNCTIONS
+from capsize.run.scenarios.every_node import each_voter_leads
 from capsize.run.scenarios.session import Session
 
 pytestmark = [pytest.mark.slow, pytest.mark.realtime]
@@ -182,12 +182,8 @@ def test_the_cluster_must_still_serve_after_the_last_elections(tmp_path, monkeyp
                 monkeypatch.setattr(session, "send", lambda op, via=None: Answer("fail"))
             session.require(False, "the system preferred n1")
 
-    def look_at_every_node(ending):
-        ending._session.clients.resume_probes()
-        ending._scenarios.look_at_every_node()
-
     monkeypatch.setattr(Session, "lead", lead)
-    monkeypatch.setattr(Ending, "_look_at_every_node", look_at_every_node)
+    monkeypatch.setattr("capsize.run.phases.ending.list_experiments", lambda _: [("elections", each_voter_leads)])
     verdict = play(tmp_path, World(3), "session.objects(40).fill()")[0].verdict
     assert verdict.figures["scenarios"]["every_node"].get("asked") == ["n1"], verdict.figures["scenarios"]
     expect_verdict(verdict.valid, goes_on or "unknown", verdict.axes)

@@ -1,11 +1,9 @@
 """Scenarios in which the members change. Most of them need a change that is logged, but not committed."""
 
 import contextlib
-from collections.abc import Generator
 
 from capsize.cluster.node import Node
 from capsize.errors import Refused
-from capsize.run.scenarios.control import NoLeader
 from capsize.run.scenarios.manual_nemesis import NotLanded
 from capsize.run.scenarios.node_watch import NodeWatch
 from capsize.run.scenarios.objects import Objects
@@ -163,7 +161,7 @@ def installed_change(session: Session) -> None:
     _reached(session, node, f"learned of the removal of {removed.name} by {how}, and restarted from its own snapshot")
     _compare_members(session, node, session.others(node)[0], "after its restart from its own snapshot")
     session.examine(node, objects)
-    with session.cut(removed), _expecting_leader(session, f"{node.name} and a bare majority of the voters"):
+    with session.cut(removed):
         session.lead(node, election=True)  # the hook `members` may not show the list that Raft counts by
     session.add_member(removed)
 
@@ -238,21 +236,9 @@ def leader_leaves_and_restarts(session: Session) -> None:
             session.lacks("last_index")  # some servers answer nothing before they know a leader
         session.require(watch.appended() is not False, f"the restart of {old.name} lost its last entry")
         _reached(session, old, "alone had the entry of its own removal, and restarted")
-    with _expecting_leader(session, " and ".join(each.name for each in session.voters())):
-        session.leader()
+    session.leader()
     session.add_member(old)
     session.examine(session.leader(), objects)
-
-
-@contextlib.contextmanager
-def _expecting_leader(session: Session, who: str) -> Generator[None]:
-    """Fail if the block finds no leader. The liveness check does not know the majority while a node is removed."""
-    try:
-        yield
-    except NoLeader:
-        session.sleep(0)  # raises if the run is ending
-        session.require(all(session.status(each).role for each in session.voters()), "a voter does not answer")
-        session.expect(False, f"{who} ran and were connected, but elected no leader", in_time=True)
 
 
 def _comes_to_lead(session: Session, node: Node, election_s: float) -> bool:
