@@ -45,7 +45,7 @@ class Kind(StrEnum):
     COPY = "copy"
     """The copy of a container lacks something that its server may need. This lasts for the whole run."""
     CLIENTS = "clients"
-    """The adapter's clients share some state that keeps them from being served. It is unknown since when."""
+    """The adapter's clients hang, or share some state that keeps them from being served. It is unknown since when."""
     LINKS = "links"
     """The nodes talk past the proxy. From the first cut on, capsize does not know which of them reach each other."""
     WATCHER = Part.WATCHER.value
@@ -107,7 +107,7 @@ def every_trouble(timeline: Timeline, start_ns: int = 0, end_ns: int = END_NS) -
         *_stops(timeline),
         *_starvation(timeline, start_ns, end_ns),
         *_copies(timeline),
-        *_stale_clients(timeline),
+        *_broken_clients(timeline),
         *_leaks(timeline),
     )
     return [trouble for trouble in troubles if trouble.start_ns <= end_ns and start_ns <= trouble.end_ns]
@@ -183,12 +183,18 @@ def _copies(timeline: Timeline) -> Iterator[Trouble]:
         yield Trouble(Kind.COPY, 0, END_NS, f"unlike under Docker, {lacks}; {advice}")
 
 
-def _stale_clients(timeline: Timeline) -> Iterator[Trouble]:
+def _broken_clients(timeline: Timeline) -> Iterator[Trouble]:
     for line in timeline.lines(NEW_PROCESS):
         if served := JsonObject.of(line.value).texts("served"):
             reason = (
                 f"{served[0]} served a client in a new process; either the node had just recovered, or the run's "
                 "clients share stale state, such as a token or a leader's address, which they must drop after an error"
+            )
+            yield Trouble(Kind.CLIENTS, 0, END_NS, reason)
+        if silent := JsonObject.of(line.value).texts("silent"):
+            reason = (
+                f"a new client program of {silent[0]} gave no answer at all, so the node may have served it; "
+                "the program must answer `info` when its timeout is over"
             )
             yield Trouble(Kind.CLIENTS, 0, END_NS, reason)
 

@@ -2,17 +2,20 @@
 
 Each outcome but `ok` ends a client. If every next one had to start a JVM, or import a large library, a fault would
 leave the processors to starting clients, and few requests would reach the servers.
+A program that answers concurrently serves all clients of its node at once (`shared_program.py`).
 """
 
 import contextlib
 import copy
 import threading
 import time
-from collections.abc import Generator, Hashable
+from collections.abc import Generator, Hashable, Iterable
 from typing import Any
 
 from capsize.cluster.client import Client
 from capsize.cluster.protocols.json_lines import ProgramClient
+from capsize.cluster.protocols.program import Program, close_programs
+from capsize.cluster.protocols.shared_program import Connection, SharedProgram
 from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation, Reply
 from capsize.supervisor import SupervisedThread
@@ -23,17 +26,54 @@ IDLE_S = 30.0
 They all stay while the pool is in use: the load and the hooks need theirs again after the scenarios.
 """
 EXPIRE_EVERY_S = 1.0
+FIRST_START_S = ProgramClient.start_s / 2
+"""How long a client waits for the program that another client has started, before it starts its own."""
 
 
 class ProgramPool:
-    """Running programs without a client. Safe from any thread."""
+    """Running programs that can take a client. Programs with one key have one command. Safe from any thread."""
 
     def __init__(self) -> None:
         self._idle: dict[ProgramClient, Hashable] = {}
         """Each program with its key, the one that has waited longest first."""
         self._used_s = 0.0
         self._is_expiring = False
+        self._shared: list[tuple[Hashable, SharedProgram]] = []
+        self._starts: dict[Hashable, threading.Lock | None] = {}
+        """None once a program with this key has shown that it answers one request at a time."""
         self._lock = threading.Lock()
+
+    @contextlib.contextmanager
+    def first_start(self, key: Hashable) -> Generator[None]:
+        """Let only one client at a time look for a program and start it, if that program may serve all."""
+        lock = self._starts.setdefault(key, threading.Lock())
+        if lock is None or not lock.acquire(timeout=FIRST_START_S):
+            yield
+            return
+        if self._starts[key] is None:  # the clients that have waited start their programs together
+            lock.release()
+            yield
+            return
+        try:
+            yield
+        finally:
+            lock.release()
+
+    def note_sequential(self, key: Hashable) -> None:
+        """Note that each client needs a program of its own."""
+        self._starts[key] = None
+
+    def share(self, key: Hashable, program: Program) -> Connection | None:
+        """Let `program` serve all clients with this key; return the connection that its first `open` has used."""
+        shared = SharedProgram(program)
+        first = shared.connect()
+        with self._lock:
+            self._shared.append((key, shared))
+        return first
+
+    def connect(self, key: Hashable) -> Connection | None:
+        """Return a connection of a shared program with this key, if one takes clients."""
+        return next(filter(None, (shared.connect() for its, shared in self._shared if its == key)), None)
 
     def take(self, key: Hashable, timeout_s: float) -> ProgramClient | None:
         """Return a running program with this key: that with the shortest timeout of at least `timeout_s`."""
@@ -58,10 +98,11 @@ class ProgramPool:
                 SupervisedThread("idle programs", self._expire).start()
 
     def close_idle(self) -> None:
-        """End the programs that have no client."""
+        """End the programs that have no client, and the shared ones."""
         with self._lock:
             idle, self._idle = self._idle, {}
-        ProgramClient.close_all(idle)
+            shared, self._shared = self._shared, []
+        close_programs([*_programs_of(idle), *(each.program for _, each in shared)])
 
     def _expire(self) -> None:
         """Wait until no program is idle, and end them all if the pool is no longer used."""
@@ -73,7 +114,11 @@ class ProgramPool:
                 for program in expired:
                     del self._idle[program]
                 has_more = self._is_expiring = bool(self._idle)
-            ProgramClient.close_all(expired)
+            close_programs(_programs_of(expired))
+
+
+def _programs_of(clients: Iterable[ProgramClient]) -> list[Program]:
+    return [client.program for client in clients if client.program is not None]
 
 
 class PooledClient(Client):
@@ -88,52 +133,65 @@ class PooledClient(Client):
     def __init__(self, pool: ProgramPool, model: ProgramClient) -> None:
         self._pool = pool
         self._model = model
-        self._program: ProgramClient | None = None
+        self._client: ProgramClient | Connection | None = None
         self._key = model.argv, tuple(model.env.items())
         self._in_use = False
 
     def open(self) -> None:
-        used = self._pool.take(self._key, self.timeout_s)
-        self._program = used or copy.copy(self._model)
-        with self._using() as program:
+        self.close()
+        with self._pool.first_start(self._key):
+            self._client = self._pool.connect(self._key) or self._pool.take(self._key, self.timeout_s)
+            if self._client is None:
+                self._start()
+                return
+        with self._using() as client:
             try:
-                program.open()
-            except TimeoutError:
-                if used is not None:  # it hangs; a new one may still be starting, and gets a second chance
-                    program.close()
+                client.open()
+            except TimeoutError:  # it hangs; one that is still starting gets a second chance
+                client.close()
                 raise
 
+    def _start(self) -> None:
+        client = self._client = copy.copy(self._model)
+        try:
+            with self._using():
+                client.open()
+        finally:
+            if client.is_concurrent is False:
+                self._pool.note_sequential(self._key)
+            elif client.is_concurrent and client.program is not None:
+                self._client = self._pool.share(self._key, client.program)
+
     def invoke(self, op: Invocation) -> Reply:
-        with self._using() as program:
-            return program.invoke(op)
+        with self._using() as client:
+            return client.invoke(op)
 
     def request(self, f: str, value: Any = None) -> Any:
         """Like `LineClient.request`."""
-        with self._using() as program:
-            return program.request(f, value)
+        with self._using() as client:
+            return client.request(f, value)
 
     def close(self) -> None:
-        program, self._program = self._program, None
-        if program is None:
-            return
-        if self._in_use or not program.is_running:  # in use: another thread gave up on this client
-            program.close()
-        else:
-            self._pool.put(self._key, program)
+        client, self._client = self._client, None
+        # in use: another thread gave up on this client
+        if isinstance(client, ProgramClient) and client.is_running and not self._in_use:
+            self._pool.put(self._key, client)
+        elif client is not None:
+            client.close()
 
     @contextlib.contextmanager
-    def _using(self) -> Generator[ProgramClient]:
+    def _using(self) -> Generator[ProgramClient | Connection]:
         self._in_use = True
         try:
-            program = self._program
-            if program is None:
+            client = self._client
+            if client is None:
                 raise DefiniteError("not connected")
-            program.timeout_s = self.timeout_s
+            client.timeout_s = self.timeout_s
             try:
-                yield program
+                yield client
             except TimeoutError:
-                if program.own_timeout_s > self.timeout_s:  # it may keep trying for long, and delay the next client
-                    program.close()
+                if isinstance(client, ProgramClient) and client.own_timeout_s > self.timeout_s:
+                    client.close()  # it may keep trying for long, and delay the next client
                 raise
         finally:
             self._in_use = False

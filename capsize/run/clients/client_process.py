@@ -23,6 +23,8 @@ from capsize.cluster.cluster import Cluster
 from capsize.cluster.loading.find import make
 from capsize.cluster.node import Node
 from capsize.cluster.protocols.json_lines import NotKnown
+from capsize.cluster.protocols.process_tree import kill_tree
+from capsize.cluster.protocols.program import Program, has_unanswered_request
 from capsize.cluster.system import System
 from capsize.config import RunConfig
 from capsize.errors import AdapterError, DefiniteError
@@ -36,6 +38,10 @@ NODE_METHODS = ("listen", "reach", "run", "process")
 NODE_STATE = ("wipes", "skips", "_skipped_s")
 """The attributes of a node that faults change. The new process gets their current values."""
 MAX_DEPTH = 6
+
+
+class SilentProgram(TimeoutError):
+    """A client program gave no answer, not even `info`, in twice its timeout. The node may have served it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -160,8 +166,8 @@ class ProcessClient(Client):
     def close(self) -> None:
         process, self._process = self._process, None
         if process is not None:
-            with process, self._requests, contextlib.suppress(ProcessLookupError, PermissionError):
-                os.killpg(process.pid, signal.SIGKILL)
+            with process, self._requests:
+                kill_tree(process)
 
     def _ask(self, request: ClientOrder | Invocation) -> Any:
         try:
@@ -189,6 +195,7 @@ def main() -> None:
     requests, questions = (Connection(int(descriptor)) for descriptor in sys.argv[1:])
     SupervisedThread("parent", _end_with_capsize).start()
     order: ClientOrder = requests.recv()
+    Program.late_s = order.timeout_s  # a program that waits for a silent node says so only after its timeout
     try:
         client = _make_client(order, questions)
     except BaseException as error:  # the adapter's code may raise anything
@@ -209,7 +216,9 @@ def _answer(requests: Connection, call: Callable[[], Value]) -> None:
     try:
         requests.send((None, call()))
     except Exception as error:  # a client may raise anything
-        if isinstance(error, DefiniteError):
+        if has_unanswered_request():
+            requests.send((SilentProgram, str(error)))
+        elif isinstance(error, DefiniteError):
             requests.send((DefiniteError, str(error)))
         else:
             requests.send((AdapterError if is_client_bug(error) else NotKnown, error_text(error)))

@@ -1,4 +1,7 @@
-"""A client for capsize. It reads one JSON request per line from stdin, and answers each with a line on stdout."""
+"""A client for capsize. It reads one JSON request per line from stdin, and answers each with a line on stdout.
+
+Each of capsize's connections has a thread here. To get one program for each instead, remove "concurrent" below.
+"""
 
 import http.client
 import json
@@ -6,10 +9,14 @@ import os
 import re
 import socket
 import sys
+import threading
+from collections import defaultdict
+from concurrent.futures import ThreadPoolExecutor
 from urllib.parse import urljoin, urlsplit
 
 HOST, _, PORT = sys.argv[1].rpartition(":")
-TIMEOUT_S = float(os.environ.get("CAPSIZE_TIMEOUT_S", "2"))
+TIMEOUT_S = float(os.environ.get("CAPSIZE_TIMEOUT_S", "2"))  # for a request without its own
+current = threading.local()  # the timeout of this thread's request; keep your own connection here, too
 # What your server's replies mean, one per line; `capsize doctor` prints the lines. Example: not-leader 503 ask *
 # ok: a success, or the application's refusal. absent: a read found no key. fail: it did nothing, and never will.
 # not-leader: the same, from a follower. info: it may still take effect. * is any text; the longest pattern wins.
@@ -36,7 +43,7 @@ def request_for(f, key, value):
 
 def exchange(server, method, path, body, redirects=3):
     """Send a request, and follow redirects: a follower may name the leader."""
-    connection = http.client.HTTPConnection(server, timeout=TIMEOUT_S)
+    connection = http.client.HTTPConnection(server, timeout=current.timeout_s)
     connection.request(method, path, body, {"Content-Type": "application/json"} if body else {})
     reply = connection.getresponse()
     if reply.status in (301, 302, 307, 308) and reply.headers["Location"] and redirects:
@@ -52,7 +59,7 @@ def answer(f, key, value):
     An error that you do not know is "info", with every server: after a wrong "fail", capsize blames your Raft.
     """
     if f == "open":
-        socket.create_connection((HOST, int(PORT)), TIMEOUT_S).close()
+        socket.create_connection((HOST, int(PORT)), current.timeout_s).close()
         return {"type": "ok"}
     request = request_for(f, key, value)
     if request is None:
@@ -103,12 +110,20 @@ def usual_meaning(f, key, value, status, body):
     return "ok" if status < 300 and (status != 202 or key is None) and not reports_error else None
 
 
-for line in sys.stdin:
-    operation = json.loads(line)
+def serve(operation):
+    current.timeout_s = operation.get("timeout_s", TIMEOUT_S)
+    head = {"id": operation["id"], "concurrent": True}
     try:
         outcome = answer(operation["f"], operation["key"], operation["value"])
+        line = json.dumps(head | outcome)
     except ConnectionRefusedError as error:
-        outcome = {"type": "fail", "error": str(error)}
+        line = json.dumps(head | {"type": "fail", "error": str(error)})
     except Exception as error:
-        outcome = {"type": "info", "error": f"{type(error).__name__}: {error}"}
-    print(json.dumps({"id": operation["id"], **outcome}), flush=True)
+        line = json.dumps(head | {"type": "info", "error": f"{type(error).__name__}: {error}"})
+    with printing:
+        print(line, flush=True)
+
+
+printing, threads = threading.Lock(), defaultdict(lambda: ThreadPoolExecutor(1))
+for operation in map(json.loads, sys.stdin):
+    threads[operation.get("connection", 0)].submit(serve, operation)

@@ -13,7 +13,10 @@ import pytest
 from client_outcome import meaning, outcome, with_replies
 
 from capsize.cli.scaffold.clients import CLIENTS, http_client
-from capsize.cluster.protocols.json_lines import ProgramClient
+from capsize.cluster.agent.polling import wait_until
+from capsize.cluster.client import in_background
+from capsize.cluster.protocols.json_lines import NotKnown, ProgramClient
+from capsize.cluster.protocols.program_pool import PooledClient, ProgramPool
 from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation
 from capsize.history.unknown_replies import patterns_of, unknown_reply
@@ -137,6 +140,56 @@ def test_only_a_read_can_find_a_key_absent(serve, connect):
 def test_a_read_without_a_json_value_quotes_its_reply(text, serve, connect):
     kind, error = outcome(connect(serve(reply(text[:3], text[4:].encode()))), Invocation("read", 3))
     assert (kind, unknown_reply(error).text) == ("info", text)
+
+
+def test_only_json_is_a_value(serve, connect):
+    valid = [
+        '{"a": [1, -2.5e3, {}], "b\\"": null}',
+        "[ ]",
+        '[[["\\u00e4", true]]]',
+        "-0",
+        '""',
+        json.dumps("a\n" * 30_000),
+    ]
+    damaged = [
+        "{garbage}",
+        '{"a": 1,}',
+        "[1 2]",
+        "{1: 2}",
+        '"a"b"',
+        '"\\x"',
+        "[1,]",
+        "017",
+        "+1",
+        "1.",
+        '"',
+        "[[]",
+        "1 1",
+    ]
+    damaged += ['"a\x00"', "\x00\x01", '{"a"}', "tru"]
+    client = connect(serve(*(reply(200, text.encode()) for text in valid + damaged)))
+    assert [outcome(client, Invocation("read", 3))[0] for _ in valid] == ["ok"] * len(valid)
+    assert {text: meaning(client, Invocation("read", 3)) for text in damaged} == dict.fromkeys(damaged, "info?")
+
+
+def test_one_program_serves_its_node_while_a_request_hangs(programs, serve, stack):
+    server, pool = serve(None, reply(200, b"17"), None), ProgramPool()
+    stack.callback(pool.close_idle)
+    model = ProgramClient([*programs.command, server.address], cwd=programs.folders[False])
+    model.start_s = 60.0
+    hanging, other = PooledClient(pool, model), PooledClient(pool, model)
+    for client in (hanging, other):
+        client.timeout_s = 600.0
+        client.open()
+    write = in_background("write", lambda: outcome(hanging, WRITE))
+    assert wait_until(lambda: server.requests, 60.0)
+    assert outcome(other, Invocation("read", 3)) == ("ok", 17)
+    [(_, shared)] = pool._shared
+    other.timeout_s = 0.3
+    with pytest.raises((TimeoutError, NotKnown)):
+        other.invoke(WRITE)
+    assert wait_until(lambda: len(shared._unanswered) == 1, 60.0), "the program keeps the timeout of each request"
+    assert not write.done()
 
 
 @pytest.mark.parametrize(("spec", "op"), [(False, Invocation("read", 3)), (True, Invocation("claim", 3, {}))])

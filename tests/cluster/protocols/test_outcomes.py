@@ -16,14 +16,14 @@ import pytest
 from capsize.cluster.client import Client
 from capsize.cluster.fetch import packages
 from capsize.cluster.protocols.http_client import HttpClient, HttpStatusError
-from capsize.cluster.protocols.json_lines import JsonLinesClient, NotKnown, ProgramClient, parse_answer
+from capsize.cluster.protocols.json_lines import JsonLinesClient, NotKnown, ProgramClient, answer_to, parse_reply
 from capsize.cluster.protocols.revisions import Versioned, change
 from capsize.cluster.system import System
 from capsize.cluster.systems.etcd import Etcd, EtcdClient
 from capsize.cluster.systems.nats import Nats
 from capsize.cluster.systems.nats.client import JetStreamClient, JetStreamError
 from capsize.errors import AdapterError, DefiniteError
-from capsize.history.operation import Invocation, Value
+from capsize.history.operation import Invocation, Reply, Value
 
 pytestmark = pytest.mark.realtime
 
@@ -200,15 +200,17 @@ def test_jetstream_without_a_responder_did_nothing_and_any_other_error_is_unknow
 
 
 def test_json_lines_answers_mean_what_they_say() -> None:
-    reply = parse_answer(b'{"id": 2, "type": "ok", "result": [1, 2], "meta": {"term": 3}}', 2)
-    assert reply is not None
+    def reply_in(*lines: bytes) -> Reply:
+        return parse_reply(answer_to(2, iter(lines).__next__))
+
+    reply = reply_in(b'{"id": 1, "type": "ok"}', b'{"id": 2, "type": "ok", "result": [1, 2], "meta": {"term": 3}}')
     assert (reply.result, reply.meta) == ((1, 2), {"term": 3})
-    assert parse_answer(b'{"id": 1, "type": "ok"}', 2) is None
+    assert reply_in(b'{"id": 2, "type": "ok", "result": "a\xff"}').result == "a\ufffd"
     with pytest.raises(DefiniteError, match="not the leader"):
-        parse_answer(b'{"id": 2, "type": "fail", "error": "not the leader"}', 2)
+        reply_in(b'{"id": 2, "type": "fail", "error": "not the leader"}')
     for line in (b'{"id": 2, "type": "info"}', b'{"id": 2, "type": "yes"}', b"yes", b"[]", b'{"id": 3, "type": "ok"}'):
         with pytest.raises(NotKnown):
-            parse_answer(line, 2)
+            reply_in(line)
 
 
 def test_a_program_that_ends_or_is_silent_leaves_it_unknown(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -230,7 +232,7 @@ def test_a_program_that_ends_or_is_silent_leaves_it_unknown(tmp_path: Path, monk
     client.close()
     client.timeout_s = 60.0
     client.open()
-    process = client._process  # the client waits only briefly for its exit code
+    process = client.program.process  # the client waits only briefly for its exit code
     monkeypatch.setattr(process, "wait", lambda _: subprocess.Popen.wait(process, 60.0))
     with pytest.raises(ConnectionResetError, match=r"code 1: no more"):
         client.invoke(WRITE)

@@ -1,5 +1,6 @@
 """A client program ends with all that it has started."""
 
+import subprocess
 import sys
 
 import psutil
@@ -32,6 +33,27 @@ def test_a_client_that_hangs_behind_a_script_ends_with_it(script):
     client.open()
     pid = client.request("pid")
     client.close()
+    assert wait_until(lambda: has_ended(pid), 60.0)
+
+
+STARTS_CLIENT = """
+import sys
+from capsize.cluster.protocols.json_lines import ProgramClient
+client = ProgramClient(["sh", "-c", '"$@"; exit', "sh", sys.executable, "-S", "-c", sys.argv[1]])
+client.timeout_s = 60.0
+client.open()
+print(client.request("pid"), flush=True)
+input()
+"""
+
+
+@pytest.mark.slow
+def test_a_client_that_hangs_ends_when_capsize_is_killed():
+    command = [sys.executable, "-c", STARTS_CLIENT, HANGS]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as capsize:
+        pid = int(capsize.stdout.readline())
+        assert not has_ended(pid)
+        capsize.kill()
     assert wait_until(lambda: has_ended(pid), 60.0)
 
 

@@ -14,7 +14,7 @@ import pytest
 from capsize.checker.checker import Checker
 from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.client import Client
-from capsize.cluster.protocols.json_lines import parse_answer
+from capsize.cluster.protocols.json_lines import parse_reply
 from capsize.errors import DefiniteError
 from capsize.history import load_history
 from capsize.history.clock import MonotonicClock
@@ -199,7 +199,7 @@ def test_only_the_field_of_an_answer_says_that_a_node_does_not_lead(
     tmp_path: Path, field: dict[str, bool], meta: object
 ) -> None:
     with pytest.raises(DefiniteError) as refusal:
-        parse_answer(json.dumps({"id": 1, "type": "fail", "error": "not the leader", **field}).encode(), 1)
+        parse_reply({"id": 1, "type": "fail", "error": "not the leader", **field})
     bench = Bench(tmp_path, lambda: Scripted(None, refusal.value))
     assert (bench.worker.perform(WRITE).outcome, bench.events()[1].get("meta")) == ("fail", meta)
 

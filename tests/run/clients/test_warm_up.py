@@ -55,7 +55,7 @@ def test_each_client_of_the_load_finds_a_program_that_has_served_one_query(outco
         client = make_client(node)
         client.timeout_s = timeout_s
         client.open()
-        request.addfinalizer(client._program.close)
+        request.addfinalizer(client._client.close)
         assert client.request("seen") == ["open", "read", "open"]
 
 

@@ -1,12 +1,16 @@
-"""Passes capsize's requests to one Brook node. It never retries."""
+"""Passes capsize's requests to one Brook node, with a thread for each connection. It never retries."""
 
 import http.client
 import json
 import os
 import sys
+import threading
+from collections import defaultdict
+from concurrent.futures import ThreadPoolExecutor
 
-TIMEOUT_S = 0.9 * float(os.environ.get("CAPSIZE_TIMEOUT_S", "5"))
+TIMEOUT_S = float(os.environ.get("CAPSIZE_TIMEOUT_S", "5"))
 STATUS_FIELDS = ("role", "term", "commit_index", "applied_index")
+printing = threading.Lock()
 
 
 def call(conn, method, path, body=None):
@@ -40,16 +44,24 @@ def perform(conn, f, key, value):
     return {"type": "ok", "result": answer}
 
 
+def serve(conn, request):
+    conn.timeout = 0.9 * request.get("timeout_s", TIMEOUT_S)
+    try:
+        if conn.sock is not None:
+            conn.sock.settimeout(conn.timeout)
+        outcome = perform(conn, request["f"], request.get("key"), request.get("value"))
+    except Exception as error:
+        conn.close()
+        outcome = {"type": "info", "error": repr(error)}
+    with printing:
+        print(json.dumps({"id": request["id"], "concurrent": True, **outcome}), flush=True)
+
+
 def main():
-    conn = http.client.HTTPConnection(sys.argv[1], timeout=TIMEOUT_S)
-    for line in sys.stdin:
-        request = json.loads(line)
-        try:
-            outcome = perform(conn, request["f"], request.get("key"), request.get("value"))
-        except (OSError, ValueError, http.client.HTTPException) as error:
-            conn.close()
-            outcome = {"type": "info", "error": repr(error)}
-        print(json.dumps({"id": request["id"], **outcome}), flush=True)
+    connections = defaultdict(lambda: (ThreadPoolExecutor(1), http.client.HTTPConnection(sys.argv[1])))
+    for request in map(json.loads, sys.stdin):
+        thread, conn = connections[request.get("connection", 0)]
+        thread.submit(serve, conn, request)
 
 
 if __name__ == "__main__":

@@ -1,5 +1,5 @@
 // Client connects capsize to one hashikv node. It reads one JSON request a line
-// and prints one answer a line, and never retries.
+// and prints one answer a line, concurrently, and never retries.
 package main
 
 import (
@@ -9,21 +9,24 @@ import (
 	"log"
 	"os"
 	"strconv"
+	"sync"
 	"time"
 )
 
 type request struct {
-	ID    json.RawMessage `json:"id"`
-	F     string          `json:"f"`
-	Key   json.RawMessage `json:"key"`
-	Value json.RawMessage `json:"value"`
+	ID       json.RawMessage `json:"id"`
+	F        string          `json:"f"`
+	Key      json.RawMessage `json:"key"`
+	Value    json.RawMessage `json:"value"`
+	TimeoutS float64         `json:"timeout_s"`
 }
 
 type answer struct {
-	ID     json.RawMessage `json:"id"`
-	Type   string          `json:"type"`
-	Result any             `json:"result"`
-	Error  string          `json:"error,omitempty"`
+	ID         json.RawMessage `json:"id"`
+	Type       string          `json:"type"`
+	Result     any             `json:"result"`
+	Error      string          `json:"error,omitempty"`
+	Concurrent bool            `json:"concurrent"`
 }
 
 func main() {
@@ -34,26 +37,36 @@ func main() {
 	if err != nil {
 		seconds = 5
 	}
-	// Give up a little before capsize does.
-	s := newServer(os.Args[1], time.Duration(0.9*seconds*float64(time.Second)))
-
+	var printing sync.Mutex
 	in, out := json.NewDecoder(os.Stdin), json.NewEncoder(os.Stdout)
 	for {
-		var req request
+		req := request{TimeoutS: seconds}
 		if err := in.Decode(&req); err == io.EOF {
 			return
 		} else if err != nil {
 			log.Fatal(err)
 		}
-		a := answer{ID: req.ID, Type: "ok"}
-		if a.Result, err = s.perform(req); err != nil {
-			a = answer{ID: req.ID, Type: "info", Error: err.Error()}
-			if errors.Is(err, errNoEffect) {
-				a.Type = "fail"
+		go func() {
+			a := serve(req)
+			a.ID, a.Concurrent = req.ID, true
+			printing.Lock()
+			defer printing.Unlock()
+			if err := out.Encode(a); err != nil {
+				log.Fatal(err)
 			}
-		}
-		if err := out.Encode(a); err != nil {
-			log.Fatal(err)
-		}
+		}()
 	}
+}
+
+func serve(req request) answer {
+	// Give up a little before capsize does.
+	s := newServer(os.Args[1], time.Duration(0.9*req.TimeoutS*float64(time.Second)))
+	result, err := s.perform(req)
+	switch {
+	case err == nil:
+		return answer{Type: "ok", Result: result}
+	case errors.Is(err, errNoEffect):
+		return answer{Type: "fail", Error: err.Error()}
+	}
+	return answer{Type: "info", Error: err.Error()}
 }

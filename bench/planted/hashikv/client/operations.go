@@ -56,6 +56,9 @@ func (s *server) read(key string) (any, error) {
 	if err := s.post("read", body{"key": key}, &reply); err != nil || reply.Value == nil {
 		return nil, err
 	}
+	if !json.Valid([]byte(*reply.Value)) { // damaged: capsize must see it
+		return *reply.Value, nil
+	}
 	return json.RawMessage(*reply.Value), nil
 }
 

@@ -24,8 +24,10 @@ type server struct {
 
 type body map[string]any
 
+var transport = &http.Transport{MaxIdleConnsPerHost: 64}
+
 func newServer(address string, timeout time.Duration) *server {
-	return &server{address, &http.Client{Timeout: timeout, Transport: &http.Transport{}}}
+	return &server{address, &http.Client{Timeout: timeout, Transport: transport}}
 }
 
 // post sends a request once and decodes the answer into out, unless that is nil.

@@ -1,5 +1,7 @@
 """A gRPC client for capsize. It reads one JSON request per line from stdin, and answers each with a line on stdout.
 
+Each of capsize's connections has a thread here. To get one program for each instead, remove "concurrent" below.
+
 api.binpb holds your .proto files, compiled. After you change them, repeat the `capsize init` command to update it.
 More: docs/how-to/test-a-grpc-server.md
 """
@@ -12,7 +14,9 @@ import re
 import socket
 import sys
 import threading
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 try:
@@ -23,7 +27,8 @@ except ImportError as missing:
     sys.exit(f"error: {missing}; run: {sys.executable} -m pip install grpcio protobuf")
 
 SERVER = sys.argv[1]
-TIMEOUT_S = 0.9 * float(os.environ.get("CAPSIZE_TIMEOUT_S", "2"))  # the rest is left to report the error
+TIMEOUT_S = float(os.environ.get("CAPSIZE_TIMEOUT_S", "2"))  # for a request without its own
+current = threading.local()  # the timeout of this thread's request
 WRAPPERS = "google/protobuf/wrappers.proto"
 METHODS = {
     "acquire": "leased.Leases/Acquire",
@@ -84,7 +89,7 @@ def answer(f, key, value):
             connection.open()
             return {"type": "ok"}
         if f == "watch":
-            return {"type": "ok", "result": watch.since(f"lock-{key}", value)}
+            return {"type": "ok", "result": watches[threading.get_ident()].since(f"lock-{key}", value)}
         request = request_for(f, key, value)
         if request is None:
             return {"type": "fail", "error": f"unknown operation {f}"}
@@ -117,8 +122,13 @@ def outcome_of_error(f, code, text, reply=None):
     return {"type": "info", "error": text + advice}
 
 
-class Connection:
-    """The channel to one node. An error replaces it, because gRPC waits ever longer before it connects again."""
+TYPES = descriptor_pool.DescriptorPool()
+for file in descriptor_pb2.FileDescriptorSet.FromString(Path(__file__).with_name("api.binpb").read_bytes()).file:
+    TYPES.Add(file)
+
+
+class Connection(threading.local):
+    """A thread's channel to the node. An error replaces it, because gRPC waits ever longer before it reconnects."""
 
     OPTIONS = (
         ("grpc.enable_retries", 0),
@@ -128,19 +138,13 @@ class Connection:
         ("grpc.max_receive_message_length", -1),
     )
 
-    def __init__(self):
-        self.channel = None
-        self.types = descriptor_pool.DescriptorPool()
-        for file in descriptor_pb2.FileDescriptorSet.FromString(
-            Path(__file__).with_name("api.binpb").read_bytes()
-        ).file:
-            self.types.Add(file)
+    channel = None
 
     def open(self):
         """Raise OSError if the node takes no connection. gRPC says UNAVAILABLE both for that and for a lost answer."""
         self.close()
         host, _, port = SERVER.rpartition(":")
-        socket.create_connection((host.strip("[]"), int(port)), TIMEOUT_S).close()
+        socket.create_connection((host.strip("[]"), int(port)), current.timeout_s).close()
         self.channel = grpc.insecure_channel(SERVER, self.OPTIONS)  # for TLS, use grpc.secure_channel
 
     def close(self):
@@ -150,14 +154,14 @@ class Connection:
 
     def prepare(self, name, fields):
         """Return a function that sends the request."""
-        method = self.types.FindMethodByName(METHODS[name].replace("/", "."))
+        method = TYPES.FindMethodByName(METHODS[name].replace("/", "."))
         request, reply = (message_factory.GetMessageClass(each) for each in (method.input_type, method.output_type))
-        message = json_format.ParseDict(as_proto_json(method.input_type, fields), request(), descriptor_pool=self.types)
+        message = json_format.ParseDict(as_proto_json(method.input_type, fields), request(), descriptor_pool=TYPES)
         if self.channel is None:
             self.open()
         call = self.channel.unary_unary(f"/{METHODS[name]}", response_deserializer=reply.FromString)
         content = message.SerializeToString()
-        return lambda: call(content, timeout=TIMEOUT_S)
+        return lambda: call(content, timeout=current.timeout_s)
 
 
 def as_proto_json(message_type, fields):
@@ -216,10 +220,10 @@ class Watch:
     def __init__(self):
         self.link, self.thread, self.error, self.next, self.events = Connection(), None, None, 1, {}
 
-    def read(self):
-        method = self.link.types.FindMethodByName("leased.Leases.Watch")
+    def read(self, channel):
+        method = TYPES.FindMethodByName("leased.Leases.Watch")
         request, event = (message_factory.GetMessageClass(each) for each in (method.input_type, method.output_type))
-        call = self.link.channel.unary_stream("/leased.Leases/Watch", request.SerializeToString, event.FromString)
+        call = channel.unary_stream("/leased.Leases/Watch", request.SerializeToString, event.FromString)
         try:
             for fields in map(plain, call(request(from_revision=self.next))):
                 name, revision = fields.pop("name"), fields.pop("revision")
@@ -231,7 +235,7 @@ class Watch:
     def since(self, name, revision):
         if self.thread is None:
             self.link.open()
-            self.thread = threading.Thread(target=self.read, daemon=True)
+            self.thread = threading.Thread(target=self.read, args=(self.link.channel,), daemon=True)
             self.thread.start()
         self.thread.join(0.02)
         if not self.thread.is_alive():
@@ -241,11 +245,21 @@ class Watch:
 
 
 connection = Connection()
-watch = Watch()
-for line in sys.stdin:
-    operation = json.loads(line)
+watches = defaultdict(Watch)  # by thread
+
+
+def serve(operation):
+    current.timeout_s = 0.9 * operation.get("timeout_s", TIMEOUT_S)  # the rest is left to report the error
+    head = {"id": operation["id"], "concurrent": True}
     try:
         outcome = answer(operation["f"], operation["key"], operation["value"])
+        line = json.dumps(head | outcome)
     except Exception as error:
-        outcome = {"type": "info", "error": f"{type(error).__name__}: {error}"}
-    print(json.dumps({"id": operation["id"], **outcome}), flush=True)
+        line = json.dumps(head | {"type": "info", "error": f"{type(error).__name__}: {error}"})
+    with printing:
+        print(line, flush=True)
+
+
+printing, threads = threading.Lock(), defaultdict(lambda: ThreadPoolExecutor(1))
+for operation in map(json.loads, sys.stdin):
+    threads[operation.get("connection", 0)].submit(serve, operation)

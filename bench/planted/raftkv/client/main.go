@@ -1,5 +1,5 @@
 // Command client connects capsize to one raftkv node. It reads one JSON request
-// a line and prints one answer a line. It never repeats a request.
+// a line and prints one answer a line, concurrently. It never repeats a request.
 package main
 
 import (
@@ -13,6 +13,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -20,20 +21,23 @@ type request struct {
 	ID         int
 	F          string
 	Key, Value json.RawMessage
+	TimeoutS   float64 `json:"timeout_s"`
 }
 
 type reply struct {
-	ID     int    `json:"id"`
-	Type   string `json:"type"` // ok; fail: certainly no effect; info: unknown
-	Result any    `json:"result"`
-	Error  string `json:"error,omitempty"`
+	ID         int    `json:"id"`
+	Type       string `json:"type"` // ok; fail: certainly no effect; info: unknown
+	Result     any    `json:"result"`
+	Error      string `json:"error,omitempty"`
+	Concurrent bool   `json:"concurrent"`
 }
 
 type object = map[string]any
 
 var (
 	server string
-	client http.Client
+	// Go repeats a POST only if none of it was sent.
+	transport = &http.Transport{MaxIdleConnsPerHost: 64}
 )
 
 func main() {
@@ -41,23 +45,28 @@ func main() {
 		log.Fatal("usage: client HOST:PORT")
 	}
 	server = os.Args[1]
-	client.Transport = &http.Transport{} // Go repeats a POST only if none of it was sent
-	client.Timeout, _ = time.ParseDuration(os.Getenv("CAPSIZE_TIMEOUT_S") + "s")
+	timeoutS, _ := strconv.ParseFloat(os.Getenv("CAPSIZE_TIMEOUT_S"), 64)
+	var printing sync.Mutex
 	in, out := json.NewDecoder(os.Stdin), json.NewEncoder(os.Stdout)
 	for in.More() {
-		var req request
+		req := request{TimeoutS: timeoutS}
 		if err := in.Decode(&req); err != nil {
 			log.Fatal(err)
 		}
-		r := answer(req)
-		r.ID = req.ID
-		out.Encode(r)
+		go func() {
+			r := answer(req)
+			r.ID, r.Concurrent = req.ID, true
+			printing.Lock()
+			defer printing.Unlock()
+			out.Encode(r)
+		}()
 	}
 }
 
 // answer stores keys and values as their JSON text, so that they keep their type.
 func answer(req request) reply {
 	key := string(req.Key)
+	client := &http.Client{Transport: transport, Timeout: time.Duration(req.TimeoutS * float64(time.Second))}
 	switch req.F {
 	case "open":
 		conn, err := net.DialTimeout("tcp", server, client.Timeout)
@@ -67,33 +76,33 @@ func answer(req request) reply {
 		conn.Close()
 		return reply{Type: "ok"}
 	case "read", "get":
-		return command(object{"op": "read", "key": key})
+		return command(client, object{"op": "read", "key": key})
 	case "write", "put":
-		return command(object{"op": "write", "key": key, "value": string(req.Value)})
+		return command(client, object{"op": "write", "key": key, "value": string(req.Value)})
 	case "delete":
-		return command(object{"op": "delete", "key": key})
+		return command(client, object{"op": "delete", "key": key})
 	case "cas":
 		var pair [2]json.RawMessage
 		if err := json.Unmarshal(req.Value, &pair); err != nil {
 			return reply{Type: "fail", Error: err.Error()}
 		}
-		return command(object{"op": "cas", "key": key, "expect": string(pair[0]), "value": string(pair[1])})
+		return command(client, object{"op": "cas", "key": key, "expect": string(pair[0]), "value": string(pair[1])})
 	case "snapshot":
-		return command(object{"op": "snapshot"})
+		return command(client, object{"op": "snapshot"})
 	case "transfer", "add_member", "remove_member":
 		var name string
 		var nodes map[string]struct{ Peer struct{ Raft string } }
 		json.Unmarshal(req.Value, &name)
 		json.Unmarshal([]byte(os.Getenv("CAPSIZE_NODES")), &nodes)
 		id, _ := strconv.Atoi(strings.TrimPrefix(name, "n"))
-		return command(object{"op": strings.TrimSuffix(req.F, "_member"), "node": id, "addr": nodes[name].Peer.Raft})
+		return command(client, object{"op": strings.TrimSuffix(req.F, "_member"), "node": id, "addr": nodes[name].Peer.Raft})
 	case "status", "members", "replica":
-		return status(req.F)
+		return status(client, req.F)
 	}
 	return reply{Type: "fail", Error: "unknown operation " + req.F}
 }
 
-func command(c object) reply {
+func command(client *http.Client, c object) reply {
 	var r struct{ Code, Value, Reason string }
 	body, _ := json.Marshal(c)
 	resp, err := client.Post("http://"+server+"/command", "application/json", bytes.NewReader(body))
@@ -107,13 +116,15 @@ func command(c object) reply {
 		return reply{Type: "info", Error: r.Reason}
 	case c["op"] == "cas":
 		return reply{Type: "ok", Result: r.Code == "ok"}
-	case r.Value != "":
+	case json.Valid([]byte(r.Value)):
 		return reply{Type: "ok", Result: json.RawMessage(r.Value)}
+	case r.Value != "": // damaged: capsize must see it
+		return reply{Type: "ok", Result: r.Value}
 	}
 	return reply{Type: "ok"}
 }
 
-func status(f string) reply {
+func status(client *http.Client, f string) reply {
 	var s struct {
 		Role, Digest                                     string
 		Leader, Term, Vote, First, Last, Commit, Applied uint64

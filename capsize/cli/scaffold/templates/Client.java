@@ -13,10 +13,12 @@ import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.Locale;
 import java.util.Set;
+import java.util.concurrent.Executors;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
-/** A client for capsize. It reads one JSON request per line from stdin, and answers each with a line on stdout. */
+/** A client for capsize. It reads one JSON request per line from stdin, and answers each with a line on stdout.
+ *  Requests run at the same time, each in a thread. To get one program for each client instead, remove "concurrent" below. */
 public class Client {
     // What your server's replies mean, one per line; `capsize doctor` prints the lines. Example: not-leader 503 ask *
     // ok: a success, or the application's refusal. absent: a read found no key. fail: it did nothing, and never will.
@@ -57,31 +59,30 @@ public class Client {
     }
 
     /** A request. Its keys always come in this order, so no JSON library is needed. */
-    static final Pattern LINE = Pattern.compile("\\{\"id\": (\\d+), \"f\": \"([\\w-]+)\", \"key\": (.*?), \"value\": (.*)}");
-    static final Duration TIMEOUT = Duration.ofMillis((long) Math.ceil(1000 * Double.parseDouble(System.getenv("CAPSIZE_TIMEOUT_S"))));
+    static final Pattern LINE = Pattern.compile("\\{\"id\": (\\d+)(?:, \"connection\": \\d+, \"timeout_s\": ([^,]+))?, \"f\": \"([\\w-]+)\", \"key\": (.*?), \"value\": (.*)}");
     static { // Java reads it once, when the first client is made
         System.setProperty("jdk.httpclient.keepalive.timeout", "0"); // on a kept connection, Java may repeat a request by itself
     }
 
-    static final HttpClient http = HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).connectTimeout(TIMEOUT).build();
+    static final HttpClient http = HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).build();
     static final Pattern REPORTS_ERROR = Pattern.compile("\"err(or)?\":(\"[^\"]|[{t1-9-])|\"success\":false");
     static String server;
 
     /** Return the outcome. ok: it happened. fail: it did not and never will. info: unknown.
      *  An error that you do not know is "info", with every server: after a wrong "fail", capsize blames your Raft. */
-    static String answer(String f, String key, String value) throws IOException, InterruptedException {
+    static String answer(String f, String key, String value, Duration timeout) throws Exception {
         if (f.equals("open")) {
             int colon = server.lastIndexOf(':');
             var address = new InetSocketAddress(server.substring(0, colon), Integer.parseInt(server.substring(colon + 1)));
             try (var socket = new Socket()) {
-                socket.connect(address, (int) TIMEOUT.toMillis());
+                socket.connect(address, (int) timeout.toMillis());
             }
             return ok("null");
         }
         var request = requestFor(f, key, value);
         if (request == null) return error("fail", "unknown operation " + f);
         if (request.build().bodyPublisher().isPresent()) request.header("Content-Type", "application/json");
-        var reply = exchange(request.timeout(TIMEOUT), 3);
+        var reply = exchange(request, timeout, 3);
         int status = reply.statusCode();
         var text = (status + " " + reply.body()).strip().replaceAll("\\s+", " ");
         var meaning = listedMeaning(f, text);
@@ -138,27 +139,34 @@ public class Client {
     }
 
     /** Send a request, and follow redirects: a follower may name the leader. Java itself would turn some into a GET. */
-    static HttpResponse<String> exchange(HttpRequest.Builder request, int redirects) throws IOException, InterruptedException {
-        var reply = http.send(request.build(), HttpResponse.BodyHandlers.ofString());
+    static HttpResponse<String> exchange(HttpRequest.Builder request, Duration timeout, int redirects) throws Exception {
+        var reply = http.send(request.timeout(timeout).build(), HttpResponse.BodyHandlers.ofString());
         var leader = reply.headers().firstValue("Location");
         if (Set.of(301, 302, 307, 308).contains(reply.statusCode()) && leader.isPresent() && redirects > 0) {
-            return exchange(request.uri(reply.uri().resolve(leader.get())), redirects - 1);
+            return exchange(request.uri(reply.uri().resolve(leader.get())), timeout, redirects - 1);
         }
         return reply;
     }
 
-    /** Return whether a body looks like JSON. capsize parses it. */
+    static final Pattern STRING = Pattern.compile("\"(?:[^\"\\\\\\x00-\\x1f]++|\\\\[\"\\\\/bfnrt]|\\\\u\\p{XDigit}{4})*+\"");
+    static final Pattern SCALAR = Pattern.compile("true|false|null|-?(0|[1-9]\\d*)(\\.\\d+)?([eE][-+]?\\d+)?");
+    static final Pattern FLAT = Pattern.compile("\\[(?:[\"0](?:,[\"0])*+)?]|\\{(?:\":[\"0](?:,\":[\"0])*+)?}");
+
+    /** Return whether a body is JSON. Each string shrinks to " and each other value to 0, until one is left. */
     static boolean isJson(String body) {
-        return body.strip().matches("(?s)\\{.*}|\\[.*]|\".*\"|true|false|null|-?(0|[1-9]\\d*)(\\.\\d+)?([eE][-+]?\\d+)?");
+        if (STRING.matcher(body).replaceAll("").contains("\"")) return false;
+        var text = SCALAR.matcher(STRING.matcher(body).replaceAll("\"")).replaceAll("0").replaceAll("[ \t\r\n]", "");
+        while (FLAT.matcher(text).find()) text = FLAT.matcher(text).replaceAll("0");
+        return text.equals("0") || text.equals("\"");
     }
 
     /** Return the JSON value in a body; else its text, or null if it is empty. */
     static String valueOf(String body) {
-        return isJson(body) ? body : body.isBlank() ? "null" : quoted(body.strip());
+        return isJson(body) ? body : body.isBlank() ? "null" : quoted(body.strip().replaceAll("\\s", " "));
     }
 
     static String quoted(String text) {
-        return "\"" + text.replaceAll("\\p{Cntrl}", "*").replaceAll("[\"\\\\]", "\\\\$0") + "\"";
+        return "\"" + text.replaceAll("\\p{Cntrl}", "\uFFFD").replaceAll("[\"\\\\]", "\\\\$0") + "\"";
     }
 
     static String ok(String result) {
@@ -169,22 +177,28 @@ public class Client {
         return "\"type\": \"" + type + "\", \"error\": " + quoted(why);
     }
 
+    static String outcomeOf(Matcher request) {
+        var seconds = request.group(2) != null ? request.group(2) : System.getenv().getOrDefault("CAPSIZE_TIMEOUT_S", "2");
+        var timeout = Duration.ofMillis((long) Math.ceil(1000 * Double.parseDouble(seconds)));
+        try {
+            return answer(request.group(3), request.group(4).replace("\"", ""), request.group(5), timeout);
+        } catch (ConnectException refused) {
+            return error("fail", refused.toString());
+        } catch (Exception lost) {
+            return error("info", lost.toString());
+        }
+    }
+
     public static void main(String[] arguments) throws Exception {
         server = arguments[0];
         var lines = new BufferedReader(new InputStreamReader(System.in));
         var answers = new PrintStream(System.out, true, StandardCharsets.UTF_8);
-        for (String line; (line = lines.readLine()) != null; ) {
-            Matcher request = LINE.matcher(line);
-            if (!request.matches()) throw new IOException("not a request: " + line);
-            String outcome;
-            try {
-                outcome = answer(request.group(2), request.group(3).replace("\"", ""), request.group(4));
-            } catch (ConnectException refused) {
-                outcome = error("fail", refused.toString());
-            } catch (IOException | IllegalArgumentException lost) {
-                outcome = error("info", lost.toString());
+        try (var threads = Executors.newVirtualThreadPerTaskExecutor()) {
+            for (String line; (line = lines.readLine()) != null; ) {
+                Matcher request = LINE.matcher(line);
+                if (!request.matches()) throw new IOException("not a request: " + line);
+                threads.execute(() -> answers.println("{\"id\": " + request.group(1) + ", \"concurrent\": true, " + outcomeOf(request) + "}"));
             }
-            answers.println("{\"id\": " + request.group(1) + ", " + outcome + "}");
         }
     }
 }

@@ -1,8 +1,10 @@
 // A client for capsize. It reads one JSON request per line from stdin, and answers each with a line on stdout.
+// Requests run at the same time, each in a goroutine. To get one program for each client instead, see `serve`.
 package main
 
 import (
 	"bufio"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,6 +15,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 )
@@ -62,6 +65,7 @@ type operation struct {
 	ID         int
 	F          string
 	Key, Value json.RawMessage
+	TimeoutS   float64 `json:"timeout_s"`
 }
 
 type reply struct {
@@ -73,6 +77,8 @@ type reply struct {
 	NotLeader bool `json:"not_leader,omitempty"`
 	// Unlisted makes capsize show the line for REPLIES in this file.
 	Unlisted string `json:"unlisted,omitempty"`
+	// Concurrent lets this program serve all clients of its node.
+	Concurrent bool `json:"concurrent"`
 }
 
 var moved = map[int]bool{301: true, 302: true, 307: true, 308: true}
@@ -80,7 +86,7 @@ var reportsError = regexp.MustCompile(`"err(or)?":("[^"]|[{t1-9-])|"success":fal
 
 var server = os.Args[1]
 var client http.Client  // a new connection for each request: on a kept one, Go may repeat a request by itself
-var keeping http.Client // keeps its connection, which is much cheaper
+var keeping http.Client // keeps its connections, which is much cheaper
 
 // The requests that change nothing, so that a repeat does no harm.
 // @IF SPEC@
@@ -94,9 +100,12 @@ var harmless = map[string]bool{"status": true, "read": true}
 // Return the outcome. ok: it happened. fail: it did not and never will. info: unknown.
 // An error that you do not know is "info", with every server: after a wrong "fail", capsize blames your Raft.
 func answer(op operation) reply {
+	timeout := time.Duration(op.TimeoutS * float64(time.Second))
+	ctx, cancel := context.WithTimeoutCause(context.Background(), timeout, errors.New("timed out"))
+	defer cancel()
 	if op.F == "open" {
 		keeping.CloseIdleConnections()
-		connection, err := net.DialTimeout("tcp", server, client.Timeout)
+		connection, err := new(net.Dialer).DialContext(ctx, "tcp", server)
 		if err != nil {
 			return lost(err)
 		}
@@ -111,7 +120,7 @@ func answer(op operation) reply {
 	if harmless[op.F] {
 		sender = &keeping
 	}
-	response, err := exchange(sender, method, "http://"+server+path, body, 3)
+	response, err := exchange(ctx, sender, method, "http://"+server+path, body, 3)
 	if err != nil {
 		return lost(err)
 	}
@@ -223,8 +232,8 @@ func hasUnknownWord(op operation, body string) bool {
 
 // @END@
 // Send a request, and follow redirects: a follower may name the leader.
-func exchange(sender *http.Client, method, url, body string, redirects int) (*http.Response, error) {
-	request, err := http.NewRequest(method, url, strings.NewReader(body))
+func exchange(ctx context.Context, sender *http.Client, method, url, body string, redirects int) (*http.Response, error) {
+	request, err := http.NewRequestWithContext(ctx, method, url, strings.NewReader(body))
 	if err != nil {
 		return nil, err
 	}
@@ -237,7 +246,7 @@ func exchange(sender *http.Client, method, url, body string, redirects int) (*ht
 	}
 	if leader, err := response.Location(); err == nil && moved[response.StatusCode] && redirects > 0 {
 		response.Body.Close()
-		return exchange(sender, method, leader.String(), body, redirects-1)
+		return exchange(ctx, sender, method, leader.String(), body, redirects-1)
 	}
 	return response, nil
 }
@@ -249,27 +258,39 @@ func lost(err error) reply {
 	return reply{Type: "info", Error: err.Error()}
 }
 
+var printing sync.Mutex
+
+func serve(op operation) {
+	outcome := answer(op)
+	outcome.ID, outcome.Concurrent = op.ID, true // with false, capsize sends one request at a time
+	line, err := json.Marshal(outcome)
+	if err != nil { // the result is not JSON
+		line, _ = json.Marshal(reply{ID: op.ID, Type: "info", Error: err.Error()})
+	}
+	printing.Lock()
+	defer printing.Unlock()
+	fmt.Println(string(line))
+}
+
 func main() {
 	client.Transport = &http.Transport{DisableKeepAlives: true}
 	// Go itself would follow some redirects with a GET instead of the PUT.
 	client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-	seconds, _ := strconv.ParseFloat(os.Getenv("CAPSIZE_TIMEOUT_S"), 64)
-	client.Timeout = time.Duration(seconds * float64(time.Second))
 	keeping = client
-	keeping.Transport = &http.Transport{}
+	keeping.Transport = &http.Transport{MaxIdleConnsPerHost: 64}
+	timeoutS, err := strconv.ParseFloat(os.Getenv("CAPSIZE_TIMEOUT_S"), 64)
+	if err != nil {
+		timeoutS = 2
+	}
+	var running sync.WaitGroup
 	lines := bufio.NewScanner(os.Stdin)
 	lines.Buffer(nil, 1<<24)
 	for lines.Scan() {
-		var op operation
+		op := operation{TimeoutS: timeoutS} // unless the request has its own
 		if err := json.Unmarshal(lines.Bytes(), &op); err != nil {
 			panic(err)
 		}
-		outcome := answer(op)
-		outcome.ID = op.ID
-		line, err := json.Marshal(outcome)
-		if err != nil { // the result is not JSON
-			line, _ = json.Marshal(reply{ID: op.ID, Type: "info", Error: err.Error()})
-		}
-		fmt.Println(string(line))
+		running.Go(func() { serve(op) })
 	}
+	running.Wait()
 }

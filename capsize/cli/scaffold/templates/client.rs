@@ -1,4 +1,5 @@
 //! A client for capsize. It reads one JSON request per line from stdin, and answers each with a line on stdout.
+//! Requests run at the same time, each in a thread. To get one program for each client instead, remove "concurrent" below.
 
 use std::io::{BufRead, BufReader, Error, ErrorKind, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
@@ -169,20 +170,53 @@ fn has_unknown_word(body: &str, known: &str) -> bool {
 }
 
 // @END@
-/// Return whether a body looks like JSON. capsize parses it.
 fn is_json(body: &str) -> bool {
-    let text = body.trim();
-    let is_enclosed = [('{', '}'), ('[', ']'), ('"', '"')].iter().any(|(start, end)| text.starts_with(*start) && text.ends_with(*end));
-    is_enclosed || matches!(text, "true" | "false" | "null") || text.parse().is_ok_and(f64::is_finite)
+    after_value(body, 0) == Some("")
+}
+
+/// Return what follows the JSON value at the start of a text, and its spaces; None if no value is there.
+fn after_value(text: &str, depth: u8) -> Option<&str> {
+    const SPACE: [char; 4] = [' ', '\t', '\r', '\n'];
+    let (first, mut rest) = text.trim_start_matches(SPACE).split_at_checked(1)?;
+    match first {
+        "\"" => loop {
+            (_, rest) = rest.split_at(rest.find(|sign| matches!(sign, '"' | '\\' | '\0'..='\x1f'))?);
+            rest = match rest.as_bytes() {
+                [b'"', ..] => return Some(rest[1..].trim_start_matches(SPACE)),
+                [b'\\', b'u', hex @ ..] if hex.get(..4)?.iter().all(u8::is_ascii_hexdigit) => &rest[6..],
+                [b'\\', sign, ..] if br#""\/bfnrt"#.contains(sign) => &rest[2..],
+                _ => return None,
+            };
+        },
+        "[" | "{" => {
+            let (end, mut separator) = (if first == "[" { ']' } else { '}' }, "");
+            while !rest.trim_start_matches(SPACE).starts_with(end) {
+                rest = rest.strip_prefix(separator)?.trim_start_matches(SPACE);
+                if first == "{" {
+                    rest = after_value(rest, depth.checked_add(1)?).filter(|_| rest.starts_with('"'))?.strip_prefix(':')?;
+                }
+                (rest, separator) = (after_value(rest, depth.checked_add(1)?)?, ",");
+            }
+            Some(rest.trim_start_matches(SPACE)[1..].trim_start_matches(SPACE))
+        }
+        _ => {
+            let text = text.trim_start_matches(SPACE);
+            let (word, rest) = text.split_at(text.find([',', ']', '}', ' ', '\t', '\r', '\n']).unwrap_or(text.len()));
+            let digits = word.strip_prefix('-').unwrap_or(word);
+            let starts_well = |part: &str| part.starts_with(|sign: char| sign.is_ascii_digit());
+            let is_number = word.parse::<f64>().is_ok() && digits.split('.').all(starts_well) && !digits.strip_prefix('0').is_some_and(starts_well);
+            (is_number || matches!(word, "true" | "false" | "null")).then(|| rest.trim_start_matches(SPACE))
+        }
+    }
 }
 
 /// Return the JSON value in a body, or else its text.
 fn value_of(body: &str) -> String {
-    if is_json(body) { body.to_string() } else { quoted(body.trim()) }
+    if is_json(body) { body.to_string() } else { quoted(&body.trim().replace(char::is_whitespace, " ")) }
 }
 
 fn quoted(text: &str) -> String {
-    format!(r#""{}""#, text.replace(char::is_control, "*").replace('\\', "\\\\").replace('"', "\\\""))
+    format!(r#""{}""#, text.replace(char::is_control, "\u{fffd}").replace('\\', "\\\\").replace('"', "\\\""))
 }
 
 fn ok(result: &str) -> String {
@@ -193,24 +227,30 @@ fn error(kind: &str, why: &str) -> String {
     format!(r#""type": "{kind}", "error": {}"#, quoted(why))
 }
 
-/// Parse a request. Its keys always come in this order, so no JSON crate is needed.
-fn parts(line: &str) -> Option<(&str, &str, &str, &str)> {
-    let (id, rest) = line.strip_prefix(r#"{"id": "#)?.split_once(r#", "f": ""#)?;
+/// Parse a request into id, timeout, f, key and value. Its keys always come in this order, so no JSON crate is needed.
+fn parts(line: &str) -> Option<(&str, Option<&str>, &str, &str, &str)> {
+    let (head, rest) = line.strip_prefix(r#"{"id": "#)?.split_once(r#", "f": ""#)?;
+    let timeout = head.split_once(r#""timeout_s": "#).map(|(_, seconds)| seconds);
     let (f, rest) = rest.split_once(r#"", "key": "#)?;
     let (key, value) = rest.strip_suffix('}')?.split_once(r#", "value": "#)?;
-    Some((id, f, key.trim_matches('"'), value))
+    Some((head.split(',').next()?, timeout, f, key.trim_matches('"'), value))
+}
+
+fn serve(line: &str) {
+    let (id, timeout, f, key, value) = parts(line).expect("a request");
+    let seconds = timeout.map(String::from).or_else(|| std::env::var("CAPSIZE_TIMEOUT_S").ok());
+    let timeout = Duration::from_secs_f64(seconds.and_then(|text| text.parse().ok()).unwrap_or(2.0));
+    let server = Server { address: std::env::args().nth(1).expect("host:port"), timeout };
+    let outcome = server.answer(f, key, value).unwrap_or_else(|lost| {
+        error(if lost.kind() == ErrorKind::ConnectionRefused { "fail" } else { "info" }, &lost.to_string())
+    });
+    println!("{{\"id\": {id}, \"concurrent\": true, {outcome}}}");
 }
 
 fn main() {
-    let seconds = std::env::var("CAPSIZE_TIMEOUT_S").ok().and_then(|text| text.parse().ok()).unwrap_or(2.0);
-    let address = std::env::args().nth(1).expect("host:port");
-    let server = Server { address, timeout: Duration::from_secs_f64(seconds) };
-    for line in std::io::stdin().lock().lines() {
-        let line = line.expect("a line");
-        let (id, f, key, value) = parts(&line).expect("a request");
-        let outcome = server.answer(f, key, value).unwrap_or_else(|lost| {
-            error(if lost.kind() == ErrorKind::ConnectionRefused { "fail" } else { "info" }, &lost.to_string())
-        });
-        println!("{{\"id\": {id}, {outcome}}}");
-    }
+    std::thread::scope(|threads| {
+        for line in std::io::stdin().lines() {
+            threads.spawn(|| serve(&line.expect("a line")));
+        }
+    });
 }

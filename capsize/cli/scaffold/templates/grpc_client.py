@@ -1,5 +1,7 @@
 """A gRPC client for capsize. It reads one JSON request per line from stdin, and answers each with a line on stdout.
 
+Each of capsize's connections has a thread here. To get one program for each instead, remove "concurrent" below.
+
 api.binpb holds your .proto files, compiled. After you change them, repeat the `capsize init` command to update it.
 More: docs/how-to/test-a-grpc-server.md
 """
@@ -15,20 +17,23 @@ import socket
 import sys
 import threading
 import time
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 try:
     import grpc
     from google.protobuf import descriptor, descriptor_pb2, descriptor_pool, json_format, message_factory
-    from google.protobuf.message import Message
+    from google.protobuf.message import DecodeError, Message
 except ImportError as missing:
     sys.exit(f"error: {missing}; run: {sys.executable} -m pip install grpcio protobuf")
 if not hasattr(descriptor.FieldDescriptor, "is_repeated"):
     sys.exit(f"error: protobuf is too old; run: {sys.executable} -m pip install --upgrade protobuf")
 
 SERVER = sys.argv[1]
-TIMEOUT_S = 0.9 * float(os.environ.get("CAPSIZE_TIMEOUT_S", "2"))  # the rest is left to report the error
+TIMEOUT_S = float(os.environ.get("CAPSIZE_TIMEOUT_S", "2"))  # for a request without its own
+current = threading.local()  # the timeout of this thread's request
 WRAPPERS = "google/protobuf/wrappers.proto"
 METHODS = {
     # @METHODS@
@@ -120,7 +125,13 @@ def answer(f, key, value, request_id=None):
     except Exception as error:  # nothing was sent
         return {"type": "fail", "error": f"{type(error).__name__}: {error}"}
     try:
-        reply = plain(send())
+        return outcome_of_reply(f, key, request[0], plain(send()))
+    except DecodeError:
+        return outcome_of(f, None, "OK: \ufffd (the bytes are no message of this method)")
+    except json.JSONDecodeError as error:  # the stored value
+        text = " ".join(f"OK: {error.doc}".split())
+        meaning = listed_meaning(f, text)
+        return {"type": "ok", "result": error.doc} if meaning == "ok" else outcome_of(f, meaning, text)
     except grpc.RpcError as error:
         code, text = error.code().name, text_of(error)
         meaning = listed_meaning(f, text) or meaning_of_status(f, key, code, error.details() or "")
@@ -133,7 +144,11 @@ def answer(f, key, value, request_id=None):
         if meaning != "absent":
             connection.close()
         return outcome_of(f, meaning, text)
-    unclear = unclear_fields(f, key, connection.method(request[0]), reply)
+
+
+def outcome_of_reply(f, key, name, reply):
+    """Return the outcome of a reply with the status OK to the method `name`."""
+    unclear = unclear_fields(f, key, connection.method(name), reply)
     text = " ".join(f"{f} {json.dumps(unclear or reply)}".split())
     meaning = listed_meaning(f, text) or (None if unclear else "ok")
     if meaning != "ok":
@@ -249,8 +264,13 @@ def may_refuse(f, field, value, reply):
     # @END@
 
 
-class Connection:
-    """The channel to one node. An error replaces it, because gRPC waits ever longer before it connects again."""
+TYPES = descriptor_pool.DescriptorPool()
+for file in descriptor_pb2.FileDescriptorSet.FromString(Path(__file__).with_name("api.binpb").read_bytes()).file:
+    TYPES.Add(file)
+
+
+class Connection(threading.local):
+    """A thread's channel to the node. An error replaces it, because gRPC waits ever longer before it reconnects."""
 
     OPTIONS = (
         ("grpc.enable_retries", 0),
@@ -260,19 +280,13 @@ class Connection:
         ("grpc.max_receive_message_length", -1),
     )
 
-    def __init__(self):
-        self.channel = None
-        self.types = descriptor_pool.DescriptorPool()
-        for file in descriptor_pb2.FileDescriptorSet.FromString(
-            Path(__file__).with_name("api.binpb").read_bytes()
-        ).file:
-            self.types.Add(file)
+    channel = None
 
     def open(self):
         """Raise OSError if the node takes no connection. gRPC says UNAVAILABLE both for that and for a lost answer."""
         self.close()
         host, _, port = SERVER.rpartition(":")
-        socket.create_connection((host.strip("[]"), int(port)), TIMEOUT_S).close()
+        socket.create_connection((host.strip("[]"), int(port)), current.timeout_s).close()
         self.channel = grpc.insecure_channel(SERVER, self.OPTIONS)  # for TLS, use grpc.secure_channel
 
     def close(self):
@@ -281,19 +295,19 @@ class Connection:
         self.channel = None
 
     def method(self, name):
-        return self.types.FindMethodByName(METHODS[name].replace("/", "."))
+        return TYPES.FindMethodByName(METHODS[name].replace("/", "."))
 
     def prepare(self, name, fields):
         """Return a function that sends the request."""
         method = self.method(name)
         request, reply = (message_factory.GetMessageClass(each) for each in (method.input_type, method.output_type))
-        message = json_format.ParseDict(as_proto_json(method.input_type, fields), request(), descriptor_pool=self.types)
+        message = json_format.ParseDict(as_proto_json(method.input_type, fields), request(), descriptor_pool=TYPES)
         if self.channel is None:
             self.open()
-        kind = self.channel.unary_stream if method.server_streaming else self.channel.unary_unary
-        call = kind(f"/{METHODS[name]}", response_deserializer=reply.FromString)
-        content = message.SerializeToString()
-        return lambda: call(content, timeout=None if method.server_streaming else TIMEOUT_S)
+        path, content = f"/{METHODS[name]}", message.SerializeToString()
+        if method.server_streaming:
+            return lambda: self.channel.unary_stream(path, response_deserializer=reply.FromString)(content)
+        return lambda: reply.FromString(self.channel.unary_unary(path)(content, timeout=current.timeout_s))
 
 
 def as_proto_json(message_type, fields):
@@ -369,7 +383,7 @@ class Stream:
         """Return the new events. It waits for a pause, because the events of one revision may come one by one."""
         events, self.asked_at = [], time.monotonic()
         with contextlib.suppress(queue.Empty):
-            while time.monotonic() < self.asked_at + TIMEOUT_S / 2:
+            while time.monotonic() < self.asked_at + current.timeout_s / 2:
                 if not (batch := self.batches.get(timeout=Watches.PAUSE_S if events else wait_s)):
                     break
                 events += batch
@@ -379,7 +393,7 @@ class Stream:
         return events
 
 
-class Watches:
+class Watches(threading.local):
     """Keeps a stream open for each object that capsize still asks for. Errors of other requests do not end them."""
 
     IDLE_S, MAX_STREAMS = 30.0, 64  # lower MAX_STREAMS if your server takes fewer streams at once
@@ -409,7 +423,7 @@ class Watches:
             self.close(min(self.streams, key=lambda each: self.streams[each].asked_at))
         send = self.connection.prepare(*request_for("watch", key, revision))
         self.streams[key] = Stream(send(), key, revision)
-        return self.streams[key].take(min(self.FIRST_EVENT_S, TIMEOUT_S / 2))
+        return self.streams[key].take(min(self.FIRST_EVENT_S, current.timeout_s / 2))
 
     def close_idle(self):
         for key, stream in list(self.streams.items()):
@@ -424,10 +438,20 @@ class Watches:
 watches = Watches()
 # @END WATCH@
 connection = Connection()
-for line in sys.stdin:
-    operation = json.loads(line)
+
+
+def serve(operation):
+    current.timeout_s = 0.9 * operation.get("timeout_s", TIMEOUT_S)  # the rest is left to report the error
+    head = {"id": operation["id"], "concurrent": True}
     try:
         outcome = answer(operation["f"], operation["key"], operation["value"], operation.get("request_id"))
+        line = json.dumps(head | outcome)
     except Exception as error:
-        outcome = {"type": "info", "error": f"{type(error).__name__}: {error}"}
-    print(json.dumps({"id": operation["id"], **outcome}), flush=True)
+        line = json.dumps(head | {"type": "info", "error": f"{type(error).__name__}: {error}"})
+    with printing:
+        print(line, flush=True)
+
+
+printing, threads = threading.Lock(), defaultdict(lambda: ThreadPoolExecutor(1))
+for operation in map(json.loads, sys.stdin):
+    threads[operation.get("connection", 0)].submit(serve, operation)
