@@ -50,7 +50,7 @@ def load_answer(line: bytes) -> dict[str, Any]:
     """Return the answer in a line; raises NotKnown unless it has a number as `id`, and a `type`."""
     text = line.decode("utf-8-sig", errors="replace")  # a damaged value is evidence
     try:
-        answer: Any = json.loads(text)
+        answer: dict[str, Any] = json.loads(text)
         if isinstance(answer["id"], int | float) and "type" in answer:
             return answer
     except ValueError, KeyError, TypeError, RecursionError:

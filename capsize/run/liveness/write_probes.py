@@ -30,7 +30,7 @@ from capsize.history.clock import Clock
 from capsize.history.operation import Invocation, Outcome
 from capsize.history.recorder import Recorder
 from capsize.run.clients.answer import Answer
-from capsize.run.clients.client_process import ClientProcesses
+from capsize.run.clients.client_process import ClientProcesses, SilentProgram
 from capsize.run.clients.pool import ClientPool
 from capsize.run.clients.worker import MakeClient, Worker, clients_of, is_client_bug
 from capsize.run.liveness.deadlines import Deadlines
@@ -295,6 +295,7 @@ class Probes:
         ended = [sent for task in tasks.values() if (sent := task.result()) is not None]
         value: dict[str, Any] = {"served": [sent.node for sent in ended if sent.outcome == "ok"]}
         value["errors"] = {sent.node: sent.error for sent in ended if sent.outcome != "ok"}
+        value["silent"] = [sent.node for sent in ended if isinstance(sent.raised, SilentProgram)]
         value["broke"] = all(map(_has_broken, ended))
         self.record(NEW_PROCESS, value)
 
