@@ -2,6 +2,7 @@
 
 import contextlib
 
+from capsize.run.scenarios.generated.story import ask_before_restart
 from capsize.run.scenarios.session import Session
 
 FAILURE_S = 2.0
@@ -23,20 +24,9 @@ def failed_write(session: Session) -> None:
         session.require(failure.wait(FAILURE_S), f"{node.name} did not come {point}")
         session.until(lambda: all(each.done() for each in sent), ANSWER_S)
         session.reached(node, f"had one failed {point.removeprefix('before ')}, and was asked without a restart")
-        if node.process().alive:
-            session.until(session.beside(lambda: objects.query(node)).done, ANSWER_S)
-            if _keeps_up(session, node.name):
-                session.lead(node)
-                objects.query(node)
+        ask_before_restart(session, node, objects)
     session.caught_up(node)
     session.examine(node, objects)
-
-
-def _keeps_up(session: Session, name: str) -> bool:
-    """Return whether a node has applied as much as the leader. One that has stopped working must not lead."""
-    own, leaders = session.status(name), session.status(session.leader())
-    goal = leaders.applied_index
-    return own.role == "follower" and goal is not None and (own.applied_index or 0) >= goal
 
 
 def failed_sync(session: Session) -> None:

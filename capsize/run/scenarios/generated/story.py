@@ -7,6 +7,7 @@ its own objects, which are read before the next one.
 import contextlib
 from functools import partial
 
+from capsize.cluster.node import Node
 from capsize.errors import Refused
 from capsize.nemesis.parts import CUT_OFF, PARTS, STAYS_IN_STEP, Combination
 from capsize.run.scenarios.generated.away import AWAY, prepare_tail
@@ -150,19 +151,18 @@ def _record_fault(stage: Stage, before_return: NodeWatch, point: str) -> None:
     if parts.back != "crash":
         session.until(session.beside(lambda: stage.objects[-2:].add()).done, AFTER_FAILURE_S)
         session.sleep(AFTER_FAILURE_S)
-        _ask_before_restart(stage)
+        ask_before_restart(session, stage.node, stage.objects)
 
 
-def _ask_before_restart(stage: Stage) -> None:
+def ask_before_restart(session: Session, node: Node, objects: Objects) -> None:
     """A restart would repair a node that has skipped what it could not write. It may refuse, but not answer wrongly."""
-    session, node = stage.session, stage.node
     if not node.process().alive:
         return
-    session.until(session.beside(lambda: stage.objects.query(node)).done, AFTER_FAILURE_S)
+    session.until(session.beside(lambda: objects.query(node)).done, AFTER_FAILURE_S)
     with contextlib.suppress(NotLanded, Refused):
         session.caught_up(node, within_s=AFTER_FAILURE_S)
         session.lead(node)
-        session.until(session.beside(lambda: stage.objects.query(node)).done)
+        session.until(session.beside(lambda: objects.query(node)).done)
 
 
 def _restart_leader(stage: Stage) -> None:
