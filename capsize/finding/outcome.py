@@ -32,7 +32,7 @@ from capsize.history.records import Record
 from capsize.history.verdict import Anomaly, Axis, Verdict, facts_of
 from capsize.nemesis.schedule import Schedule
 from capsize.report.stored_run import StoredRun
-from capsize.suite.playing import Played
+from capsize.suite.result import TestResult
 from capsize.suite.trial import TrialResult
 from capsize.trace.clocks.origin import recorded_origin_ns
 
@@ -198,7 +198,7 @@ def observe_trial(anomaly: str, result: TrialResult) -> Outcome:
     return replace(outcome, served=result.succeeded, is_suspect=result.is_undecided, strikes=strikes)
 
 
-def _by_names(result: Played | TrialResult, related: tuple[str, ...], reason: str | None) -> Outcome:
+def _by_names(result: TestResult | TrialResult, related: tuple[str, ...], reason: str | None) -> Outcome:
     unrelated, doubt = tuple(name for name in result.names if name not in related), None
     if not related and result.valid is not True:  # another failure may have ended the test before this one could show
         doubt = f"it showed {unrelated[0]}" if unrelated else reason or "its verdict is unknown"
@@ -206,7 +206,12 @@ def _by_names(result: Played | TrialResult, related: tuple[str, ...], reason: st
 
 
 def observe(
-    anomaly: str, result: Played, schedule: Schedule, *, symptoms: Collection[str] = (), guilty: Collection[str] = ()
+    anomaly: str,
+    result: TestResult,
+    schedule: Schedule,
+    *,
+    symptoms: Collection[str] = (),
+    guilty: Collection[str] = (),
 ) -> Outcome:
     """Return what the result of a test with this schedule shows about `anomaly`.
 

@@ -21,7 +21,8 @@ from capsize.hunt.state import HuntState
 from capsize.hunt.status import status_line
 from capsize.hunt.triage import Triage
 from capsize.suite.generator.turns import TestGenerator
-from capsize.suite.playing import Played, PlayTest
+from capsize.suite.playing import PlayTest
+from capsize.suite.result import TestResult
 from capsize.suite.test import Test
 from capsize.suite.testbeds.simulated import SimulatedCore
 from capsize.suite.trial import TrialResult
@@ -108,7 +109,7 @@ class Hunt:
         covered = self.state.tried.generated.progress()
         return status_line(self.runs, len(self.confirmed), seen, self.state.curve, covered)
 
-    def record_test(self, position: int, test: Test, result: Played) -> None:
+    def record_test(self, position: int, test: Test, result: TestResult) -> None:
         """Count and store the result of a new test on real nodes."""
         assert result.finished is not None
         folder = self.folder.path / result.finished.folder.name

@@ -25,7 +25,8 @@ from capsize.hunt.triage import Repetition
 from capsize.run.interrupts import EndedEarly, Interruption
 from capsize.suite.loop import play
 from capsize.suite.parallel_note import PARALLEL_NOTE, may_have_shared
-from capsize.suite.playing import Played, PlayTest
+from capsize.suite.playing import PlayTest
+from capsize.suite.result import TestResult
 from capsize.suite.test import Test
 from capsize.suite.trial import Trial, TrialResult
 from capsize.suite.workers import Call, InProcess, Task, Workers
@@ -171,7 +172,7 @@ class _Supply:
         del self._started_s[job]
         hunt, result = self._hunt, self._result_of(job, future)
         known = len(hunt.findings)
-        self._has_new_run |= result is None or isinstance(result, Played)
+        self._has_new_run |= result is None or isinstance(result, TestResult)
         if isinstance(job, Repetition):
             if result is not None or not self._interruption.by:
                 job.record(result)
@@ -207,7 +208,7 @@ class _Supply:
                 self._failures.add("a test could not run", known, has_runs=self._hunt.runs > 0)
             return None
         self._failures.in_a_row = 0
-        return None if isinstance(result, Played) and result.result == Result.LEFT else result
+        return None if isinstance(result, TestResult) and result.result == Result.LEFT else result
 
     def tick(self, running: Sequence[Job]) -> None:
         hunt, now_s = self._hunt, time.monotonic()

@@ -21,7 +21,8 @@ from capsize.hunt.finding import UNCONFIRMED_FIX, Failure, HuntFinding
 from capsize.hunt.folder import FINDINGS, HuntFolder
 from capsize.hunt.state import HuntState
 from capsize.run.interrupts import EndedEarly
-from capsize.suite.playing import Played, PlayTest
+from capsize.suite.playing import PlayTest
+from capsize.suite.result import TestResult
 from capsize.suite.test import Test
 from capsize.suite.testbeds.fingerprint import has_other_driver, why_gone
 from capsize.suite.testbeds.simulated import SimulatedCore
@@ -44,9 +45,9 @@ class Repetition:
     record: Callable[[Any], None]
 
 
-def _evidence_of(result: Played | TrialResult) -> str:
+def _evidence_of(result: TestResult | TrialResult) -> str:
     """Return the name of a test's folder; "" if it has none."""
-    return result.finished.folder.name if isinstance(result, Played) and result.finished is not None else ""
+    return result.finished.folder.name if isinstance(result, TestResult) and result.finished is not None else ""
 
 
 class Triage:
@@ -82,7 +83,7 @@ class Triage:
         schedule = str(hunted.folder / store.SCHEDULE)
         return replace(reproducer.config, name="", schedule=schedule, stop_at_anomaly=False).command()
 
-    def add(self, result: Played | TrialResult, number: int) -> None:
+    def add(self, result: TestResult | TrialResult, number: int) -> None:
         """Add the failure of test `number` to its finding, or make a new finding.
 
         The crash of a real server also gets a finding of its own: its message tells it apart from other bugs.
@@ -91,11 +92,11 @@ class Triage:
             self._state.ignored[ignored] += 1
             return
         counted = self._count(result, result.names, number)
-        for name in result.names if isinstance(result, Played) else ():
+        for name in result.names if isinstance(result, TestResult) else ():
             if name.startswith("crashed-") and name != counted.name:
                 self._count(replace(result, alarms=tuple(dict.fromkeys((name, *result.alarms)))), [name], number)
 
-    def _count(self, result: Played | TrialResult, names: Collection[str], number: int) -> HuntFinding:
+    def _count(self, result: TestResult | TrialResult, names: Collection[str], number: int) -> HuntFinding:
         """Real and simulated tests have separate findings."""
         exact = isinstance(result, TrialResult)
         known = next((each for each in self.findings if each.finding.exact == exact and each.name in names), None)
@@ -115,7 +116,7 @@ class Triage:
             self._unsaved.add(hunted)
         return hunted
 
-    def _new_finding(self, result: Played | TrialResult, number: int) -> HuntFinding:
+    def _new_finding(self, result: TestResult | TrialResult, number: int) -> HuntFinding:
         name, prefix, first = result.names[0], "", Failure(result.alarms, result.seconds, _evidence_of(result))
         if isinstance(result, TrialResult):
             assert self._simulator is not None
@@ -206,7 +207,7 @@ class Triage:
             del self._searches[hunted]
         return job
 
-    def _record_try(self, hunted: HuntFinding, job: TryJob, result: Played | None) -> None:
+    def _record_try(self, hunted: HuntFinding, job: TryJob, result: TestResult | None) -> None:
         if result is None:
             return
         self._state.tries += 1

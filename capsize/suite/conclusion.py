@@ -15,9 +15,9 @@ from capsize.report.suite_text import notes_of
 from capsize.report.text import operations_of
 from capsize.run.plan.setup import LastCheck
 from capsize.run.runner import Finished
-from capsize.suite.listing import RANDOM
 from capsize.suite.next_step import next_step
 from capsize.suite.suite import Entry, Suite
+from capsize.suite.test import RANDOM
 
 CHECKER = "suite"
 PASSES = (Result.PASSED, Result.IGNORED)

@@ -17,8 +17,9 @@ from capsize.history.suite_record import Result
 from capsize.report.stored_run import StoredRun
 from capsize.run.interrupts import EndedEarly
 from capsize.run.runner import Finished
-from capsize.suite.listing import PlannedTest
-from capsize.suite.playing import Played, failure_of
+from capsize.suite.playing import failure_of
+from capsize.suite.result import TestResult
+from capsize.suite.test import Test
 from capsize.suite.testbeds.library import BATCH_SIZE, simulated_library
 from capsize.suite.testbeds.simulated import SimulatedCore, close
 from capsize.suite.trial import Trial
@@ -37,7 +38,7 @@ class PlayLibrary:
     keeps_pass: bool = False
     """Whether it otherwise stores a valid run, because no other test can give the run a folder."""
 
-    def execute(self, test: PlannedTest, /) -> Played:
+    def execute(self, test: Test, /) -> TestResult:
         """Play the most promising scripts, and then random runs."""
         began_s = time.monotonic()
         try:
@@ -45,15 +46,15 @@ class PlayLibrary:
         except EndedEarly:
             raise
         except CapsizeError as error:  # the driver may need a compiler that the server does not
-            return Played(Result.SKIPPED, str(error))
+            return TestResult(Result.SKIPPED, str(error))
         try:
             return replace(self._simulate(testbed, test), seconds=time.monotonic() - began_s)
         finally:
             close(testbed.core)
 
-    def _simulate(self, testbed: SimulatedCore, test: PlannedTest) -> Played:
+    def _simulate(self, testbed: SimulatedCore, test: Test) -> TestResult:
         trials, valid = _trials(testbed, test.config.seed), list[Trial]()
-        ignored: Played | None = None
+        ignored: TestResult | None = None
         while batch := list(islice(trials, BATCH_SIZE)):
             for result in testbed.execute_all(batch):
                 if result.valid is True:
@@ -66,21 +67,21 @@ class PlayLibrary:
         if ignored is not None:
             return ignored
         if not valid:
-            return Played(Result.MISSED, f"no simulated run of {testbed.about} proved anything")
+            return TestResult(Result.MISSED, f"no simulated run of {testbed.about} proved anything")
         finished = self._keep(testbed, valid[-1], test) if self.keeps_pass else None
-        return Played(Result.PASSED, f"{testbed.about} was right in {len(valid)} simulated runs", finished=finished)
+        return TestResult(Result.PASSED, f"{testbed.about} was right in {len(valid)} simulated runs", finished=finished)
 
     @property
     def _ignore(self) -> list[str]:
         return [name.removeprefix(PREFIX) for name in self.ignore if name.startswith(PREFIX)]
 
-    def _keep(self, testbed: SimulatedCore, trial: Trial, test: PlannedTest) -> Finished:
+    def _keep(self, testbed: SimulatedCore, trial: Trial, test: Test) -> Finished:
         config = test.config
         folder = store.new_folder(self.root, config.folder_name, config.seed, datetime.now(UTC), test.name)
         testbed.keep(trial, folder, testbed.repeat(trial))
         return Finished(config, folder, StoredRun.read(folder).verdict, folder / store.REPORT)
 
-    def _failure(self, finished: Finished) -> Played:
+    def _failure(self, finished: Finished) -> TestResult:
         ignored = Ignored.of(finished.verdict, self._ignore)
         played = failure_of(finished.verdict, replace(ignored, names=tuple(PREFIX + name for name in ignored.names)))
         return replace(played, finished=finished, anomaly=f"{PREFIX}{played.anomaly}", is_stall=False)

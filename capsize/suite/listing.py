@@ -23,10 +23,7 @@ from capsize.run.plan.setup import LastCheck, Setup
 from capsize.seed import stream
 from capsize.suite.generator.space import Space, only_quorum
 from capsize.suite.generator.turns import GENERATED, WITH_GENERATED, TestGenerator
-from capsize.suite.test import AGED, DEADLINES, LONG_S, STATE, Test
-from capsize.suite.test import LIBRARY as LIBRARY
-from capsize.suite.test import RANDOM as RANDOM
-from capsize.suite.test import seed_for as seed_for
+from capsize.suite.test import AGED, DEADLINES, LIBRARY, LONG_S, RANDOM, STATE, Test, seed_for
 from capsize.workloads.framework.spec_workload import SpecWorkload
 
 PLAIN = "no-fault"
@@ -41,9 +38,6 @@ ROUND_S = 3.0
 """About how long a round of a scenario takes."""
 
 
-PlannedTest = Test
-
-
 class Listing:
     """Lists the tests of the run that `config` describes. Default runs need the `backend`, with a prepared system."""
 
@@ -53,7 +47,7 @@ class Listing:
         self._options: dict[bool | None, dict[str, str]] = {}
         self._plans: dict[tuple[int, str], RunPlan] = {}
 
-    def tests(self) -> list[PlannedTest]:
+    def tests(self) -> list[Test]:
         """Return the tests, those that find the worst bugs first. Raises UsageError for an unknown name."""
         if self.config.has_default_faults:
             return self._default_tests()
@@ -63,10 +57,10 @@ class Listing:
         faults = tuple(name for name in config.faults if all(name != kind.word for kind in scenarios))
         if faults or not tests:
             name = "schedule" if config.schedule else RANDOM if faults else "none"
-            tests.append(PlannedTest(name, replace(config, faults=faults), Setup(), estimate_s=config.time_limit_s))
+            tests.append(Test(name, replace(config, faults=faults), Setup(), estimate_s=config.time_limit_s))
         return tests
 
-    def _named_scenario(self, kind: type[Scenario], number: int) -> PlannedTest:
+    def _named_scenario(self, kind: type[Scenario], number: int) -> Test:
         """A given time limit is for repeating the scenarios, unless there are faults to use it."""
         config = self.config
         own = replace(config, faults=(kind.word,), then={}) if kind.function else self._config_for(kind)
@@ -74,9 +68,9 @@ class Listing:
             own = without_time_limit(own)
         elif is_given(config, "time_limit_s"):
             own = replace(own, time_limit_s=max(1.0, config.time_limit_s / number))
-        return PlannedTest(kind.word, own, Setup(), kind.word, _estimate_s(kind))
+        return Test(kind.word, own, Setup(), kind.word, _estimate_s(kind))
 
-    def _default_tests(self) -> list[PlannedTest]:
+    def _default_tests(self) -> list[Test]:
         number, kinds = list(DEFAULT_RUNS).index(self._set), list(SCENARIOS.values())
         if number:  # the later runs of a campaign deal the scenarios out, to meet other workloads and settings
             generated = self._generated(self.config.seed - number)
@@ -85,10 +79,10 @@ class Listing:
         tests = [test for kind in kinds for test in self._chosen_scenario(kind)]
         makes_all = self.config.then or is_given(self.config, "time_limit_s")  # a limit may cut all other tests off
         checks = LastCheck if makes_all else (LastCheck.EVERY_NODE, LastCheck.HIDDEN_RETRIES)
-        tests.append(PlannedTest(RANDOM, self.config, _chosen(*checks), estimate_s=2 * LONG_S))
+        tests.append(Test(RANDOM, self.config, _chosen(*checks), estimate_s=2 * LONG_S))
         tests += [self._aged(), *self._tests_of_class()]
         if "library" in self._plan(self.config).system.capabilities():
-            tests.append(PlannedTest(LIBRARY, self._seeded(self.config, LIBRARY), _chosen()))
+            tests.append(Test(LIBRARY, self._seeded(self.config, LIBRARY), _chosen()))
         return tests
 
     def extra_tests(self) -> Iterator[Test]:
@@ -116,40 +110,40 @@ class Listing:
         chosen = PartCoverage().choose(possible, stream(seed, "generated"), age="new", planned=planned)
         return filter(None, (built_in_scenario(parts.name) for parts in chosen))
 
-    def _chosen_scenario(self, kind: type[Scenario]) -> list[PlannedTest]:
+    def _chosen_scenario(self, kind: type[Scenario]) -> list[Test]:
         """Return a test for each share of its crash points, and for each play of a race."""
         config = without_time_limit(self._config_for(kind))
         if obstacle := self._explain(kind.word, self._plan(config)):
-            return [PlannedTest(kind.word, config, _chosen(), kind.word, obstacle=obstacle)]
-        tests: list[PlannedTest] = []
+            return [Test(kind.word, config, _chosen(), kind.word, obstacle=obstacle)]
+        tests: list[Test] = []
         for index in range(parts := kind.shares * kind.plays):
             name = kind.word if parts == 1 else f"{kind.word}#{index + 1}"
             setup = replace(_chosen(), share=(index % kind.shares, kind.shares))
-            tests.append(PlannedTest(name, self._seeded(config, name), setup, kind.word, _estimate_s(kind)))
+            tests.append(Test(name, self._seeded(config, name), setup, kind.word, _estimate_s(kind)))
         return tests
 
-    def _aged(self) -> PlannedTest:
+    def _aged(self) -> Test:
         """Return a test that plays several scenarios on one cluster, so that each meets what the others have left."""
         config = self._seeded(self._base(), AGED)
         plan, needs_no_snapshot = self._plan(config), (kind for kind in SCENARIOS.values() if not kind.snapshots)
         names = [kind.word for kind in needs_no_snapshot if kind.faults and not self._explain(kind.word, plan)]
         chosen = stream(config.seed, AGED).sample(names, min(AGED_SCENARIOS, len(names)))
         obstacle = None if chosen else "no scenario with faults is possible"
-        return PlannedTest(AGED, replace(config, faults=(*chosen,)), _chosen(LastCheck.EVERY_NODE), obstacle=obstacle)
+        return Test(AGED, replace(config, faults=(*chosen,)), _chosen(LastCheck.EVERY_NODE), obstacle=obstacle)
 
-    def _tests_of_class(self) -> Iterator[PlannedTest]:
+    def _tests_of_class(self) -> Iterator[Test]:
         config = replace(self._base(), options=self._options_for(True), time_limit_s=SHORT_LOAD_S)
         config = replace(config, pattern=only_quorum(config.pattern))  # the user's pattern may not fit into that time
         plan = self._plan(config)
         if not isinstance(plan.workload, SpecWorkload):
             return
         if plan.workload.query_rules:
-            yield PlannedTest(STATE, self._seeded(config, STATE), _chosen(LastCheck.STATE))
+            yield Test(STATE, self._seeded(config, STATE), _chosen(LastCheck.STATE))
         if plan.workload.is_timed:
             assert self._backend is not None
             faults = () if why_left_out(SkipTime.word, plan, self._backend) else (SkipTime.word,)
             config = replace(self._seeded(config, DEADLINES), faults=faults)
-            yield PlannedTest(DEADLINES, config, _chosen(LastCheck.DEADLINES))
+            yield Test(DEADLINES, config, _chosen(LastCheck.DEADLINES))
 
     # -- what a test needs -------------------------------------------------------------------------------------------
     def _base(self, nodes: int = USUAL_NODES) -> RunConfig:

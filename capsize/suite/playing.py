@@ -13,7 +13,7 @@ from capsize.analysis import scenario_results
 from capsize.analysis.analyze import check_stored_run, write_verdict
 from capsize.analysis.ignoring import DID_NOT_RECOVER, Ignored, finding_name, names_of
 from capsize.analysis.scenario_checklist import PROBLEM
-from capsize.analysis.scenario_results import Outcome, ScenarioResult, Unplayed, describe_lack, results_of
+from capsize.analysis.scenario_results import Outcome, Unplayed, describe_lack, results_of
 from capsize.checker.cluster.expectations import IN_TIME
 from capsize.checker.liveness.stall import STALLS
 from capsize.config import RunConfig
@@ -27,16 +27,17 @@ from capsize.history.cluster.unused_disks import UNUSED_DISKS
 from capsize.history.health_figures import HealthFigures
 from capsize.history.json_object import JsonObject
 from capsize.history.suite_record import Result
-from capsize.history.verdict import Anomaly, Axis, Validity, Verdict
+from capsize.history.verdict import Anomaly, Axis, Verdict
 from capsize.nemesis.scenario import built_in_scenario
 from capsize.nemesis.schedule import Schedule
 from capsize.run.output.progress_listener import ProgressListener, RunProgress
 from capsize.run.output.results import write_reports
 from capsize.run.plan.planner import ClusterFactory, create_cluster, plan_run
 from capsize.run.runner import Finished, run
-from capsize.suite.alarms import Alarms, anomaly_names, any_succeeded, why_unknown
+from capsize.suite.alarms import anomaly_names, any_succeeded, why_unknown
 from capsize.suite.busy_machine import can_cause_doubts
-from capsize.suite.listing import PlannedTest
+from capsize.suite.result import TestResult
+from capsize.suite.test import Test
 from capsize.suite.workload_check import describe, find_unusable
 from capsize.text.formatting import count
 from capsize.text.progress_lines import SharedLine, WarningLine
@@ -47,41 +48,6 @@ EXCUSED_BY_IGNORE = frozenset({"health", scenario_results.FIGURE})
 SCHEDULES = "schedules"
 """Beside the folders of tests: the schedules that they were given."""
 REASON_AXES = (Axis.SAFETY, Axis.LIVENESS, Axis.HARNESS, Axis.COVERAGE)
-
-
-@dataclass(frozen=True, slots=True)
-class Played(Alarms):
-    """One try of a test. `exit_code` is 0 unless it stands against a valid run."""
-
-    result: Result
-    reason: str | None = None
-    exit_code: int = 0
-    finished: Finished | None = None
-    seconds: float = 0.0
-    scenario: ScenarioResult | None = None
-    anomaly: str | None = None
-    known_bug: str | None = None
-    ignored: Ignored | None = None
-    is_stall: bool = False
-    """Whether a busy machine can cause all of its anomalies that are not ignored."""
-    is_excusable: bool = False
-    """Whether a busy machine can cause its unknown result."""
-    is_lost: bool = False
-    """Whether its worker was killed."""
-    is_before_faults: bool = False
-    """Whether its wrong answers came before its first fault."""
-    lines: tuple[str, ...] = ()
-    """Its warnings, and the other lines of progress that matter for the whole run."""
-    alarms: tuple[str, ...] = ()
-    aliases: tuple[str, ...] = ()
-
-    @property
-    def valid(self) -> Validity:
-        """Whether the try showed a failure, or none although it could have."""
-        if self.alarms:
-            return False
-        is_valid = self.finished is not None and self.finished.verdict.valid is True
-        return True if is_valid and self.result != Result.UNKNOWN else "unknown"
 
 
 @dataclass(slots=True)
@@ -115,7 +81,7 @@ class PlayTest:
         """The listener stays in its own process."""
         return PlayTest, (self.root, self.argv, self.ignore, self.open_backend)
 
-    def execute(self, test: PlannedTest, /) -> Played:
+    def execute(self, test: Test, /) -> TestResult:
         """Play the test. Raises CapsizeError if it cannot start."""
         began_s, lines = time.monotonic(), _Lines(self.listener)
         listener = self.listener if self.is_verbose else lines
@@ -131,7 +97,7 @@ class PlayTest:
         except (NotReady, Refused, UsageError) as error:
             is_optional = test.is_extra or any(map(built_in_scenario, test.config.faults))
             if test.is_variant or (isinstance(error, Refused) and test.setup.is_chosen and is_optional):
-                return Played(Result.SKIPPED, str(error), seconds=time.monotonic() - began_s)
+                return TestResult(Result.SKIPPED, str(error), seconds=time.monotonic() - began_s)
             raise
         played = _result_of(test, finished, self.ignore)
         return replace(played, finished=finished, seconds=time.monotonic() - began_s, lines=tuple(lines.kept))
@@ -146,7 +112,7 @@ class PlayTest:
         can_stop = plan_run(config).workload.model is not None
         return replace(config, stop_at_anomaly=can_stop and not config.ignores_anomalies)
 
-    def salvage(self, test: PlannedTest, owner: str, problem: str) -> Played:
+    def salvage(self, test: Test, owner: str, problem: str) -> TestResult:
         """Return the result of a test whose worker, the process `owner`, was lost: its folder may prove a failure."""
         for folder in sorted((self.root / test.config.folder_name).glob(f"*-s{test.config.seed}*"), reverse=True):
             with suppress(CapsizeError):  # the worker may have ended before it had recorded anything
@@ -162,43 +128,45 @@ class PlayTest:
                 if verdict.valid is False or (played.result == Result.UNKNOWN and not played.is_excusable):
                     return replace(played, finished=finished)
                 break
-        return Played(Result.UNKNOWN, problem, 2, is_excusable=True, is_lost=True)
+        return TestResult(Result.UNKNOWN, problem, 2, is_excusable=True, is_lost=True)
 
 
-def _result_of(test: PlannedTest, finished: Finished, ignore: Sequence[str]) -> Played:
+def _result_of(test: Test, finished: Finished, ignore: Sequence[str]) -> TestResult:
     verdict, scenarios = finished.verdict, results_of(finished.verdict)
     scenario = next(iter(scenarios), None) if test.scenario is not None else None
     if test.schedule is not None and not any_succeeded(verdict):  # the system may not support these requests
-        return Played(Result.LEFT if finished.interrupted else Result.UNKNOWN, why_unknown(verdict), 2)
+        return TestResult(Result.LEFT if finished.interrupted else Result.UNKNOWN, why_unknown(verdict), 2)
     if verdict.valid is False:
         excused = EXCUSED_BY_IGNORE if scenarios and test.setup.is_chosen else ()
         played = failure_of(verdict, Ignored.of(verdict, ignore, excused=excused))
         if played.result == Result.FAILED or not finished.interrupted:
             return replace(played, scenario=scenario, is_before_faults=_is_before_faults(verdict, finished.folder))
     if finished.interrupted:
-        return Played(Result.LEFT, f"it was interrupted by {finished.interrupted}")
+        return TestResult(Result.LEFT, f"it was interrupted by {finished.interrupted}")
     is_missed = bool(scenarios) and all(each.outcome == Outcome.MISSED for each in scenarios)
     if is_missed and (verdict.valid is True or _doubts_only_load(verdict)):
         result = Result.SKIPPED if all(each.unplayed == Unplayed.IMPOSSIBLE for each in scenarios) else Result.MISSED
-        return Played(result, scenarios[0].reason, 0 if test.setup.is_chosen else verdict.exit_code, scenario=scenario)
+        return TestResult(
+            result, scenarios[0].reason, 0 if test.setup.is_chosen else verdict.exit_code, scenario=scenario
+        )
     if verdict.valid == "unknown":
         reason = next((reason for axis in REASON_AXES for reason, _ in verdict.reasons(axis)), None)
         has_raised = any(each.outcome == Outcome.UNKNOWN for each in scenarios)
         is_excusable = not has_raised and can_cause_doubts(verdict, finished.folder)
-        return Played(Result.UNKNOWN, reason, verdict.exit_code, scenario=scenario, is_excusable=is_excusable)
+        return TestResult(Result.UNKNOWN, reason, verdict.exit_code, scenario=scenario, is_excusable=is_excusable)
     if scenario is None:
-        return Played(Result.PASSED, ", ".join(str(each.name) for each in scenarios if each.is_reached) or None)
+        return TestResult(Result.PASSED, ", ".join(str(each.name) for each in scenarios if each.is_reached) or None)
     if scenario.outcome == Outcome.WITHOUT_EVIDENCE:
-        return Played(Result.PLAYED, describe_lack(scenario.lacks), scenario=scenario)
+        return TestResult(Result.PLAYED, describe_lack(scenario.lacks), scenario=scenario)
     points = f"tried {len(scenario.crashed_at)} of {count(len(scenario.crash_points), 'crash point')}"
-    return Played(Result.PASSED, points if scenario.crash_points else None, scenario=scenario)
+    return TestResult(Result.PASSED, points if scenario.crash_points else None, scenario=scenario)
 
 
-def failure_of(verdict: Verdict, ignored: Ignored) -> Played:
+def failure_of(verdict: Verdict, ignored: Ignored) -> TestResult:
     """Return the result of an invalid verdict. It is named after the first anomaly that is not ignored."""
     root_cause, left = find_root_cause(verdict), [each for each in verdict.anomalies if each.name in ignored.left]
     lead = next((each for each in root_cause.order if each.name in ignored.left), next(iter(root_cause.order), None))
-    return Played(
+    return TestResult(
         Result.FAILED if ignored.exit_code == 1 else Result.IGNORED,
         root_cause.sentence or None if lead is None else first_sentence(lead),
         ignored.exit_code,

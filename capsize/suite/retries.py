@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from enum import Enum, auto
 
 from capsize.history.suite_record import Result
-from capsize.suite.playing import Played
+from capsize.suite.result import TestResult
 
 MAX_TRIES = 3
 
@@ -41,7 +41,7 @@ class Confirmed(Enum):
 class EndedTry:
     """The result of one try, and how it was played. `again` is None for the first try."""
 
-    played: Played
+    played: TestResult
     had_company: bool = False
     again: Again | None = None
     has_other_snapshots: bool = False
@@ -100,7 +100,7 @@ def further_try(tries: Sequence[EndedTry], confirmed: Set[Confirmed], *, after_m
     return None if is_believed or last.again in (Again.ALONE, Again.OTHER_SEED) else Again.OTHER_SEED
 
 
-def result_of(tries: Sequence[EndedTry], confirmed: Set[Confirmed]) -> Played:
+def result_of(tries: Sequence[EndedTry], confirmed: Set[Confirmed]) -> TestResult:
     """Return the result that counts if no further try follows. An unconfirmed failure is no failure, and no pass."""
     if proved := [each.played for each in tries if _is_proved(each, confirmed)]:
         return next((played for played in reversed(proved) if played.result == Result.FAILED), proved[0])
@@ -109,7 +109,7 @@ def result_of(tries: Sequence[EndedTry], confirmed: Set[Confirmed]) -> Played:
     if played.result != Result.FAILED:
         return played
     reason = f"{played.anomaly} showed beside other tests, but no try alone has confirmed it: {played.reason}"
-    return Played(Result.UNKNOWN, reason, 2, played.finished, played.seconds)
+    return TestResult(Result.UNKNOWN, reason, 2, played.finished, played.seconds)
 
 
 def _is_proved(ended: EndedTry, confirmed: Set[Confirmed]) -> bool:

@@ -17,7 +17,7 @@ from capsize.run.output.results import write_reports
 from capsize.suite.conclusion import FinishedRun, conclude, deciding_entry, final_record, record_so_far
 from capsize.suite.loop import play
 from capsize.suite.parallel_note import PARALLEL_NOTE, may_have_shared
-from capsize.suite.playing import Played
+from capsize.suite.result import TestResult
 from capsize.suite.suite import Entry, Suite, Try
 from capsize.suite.workers import Workers
 from capsize.suite.workers.clusters import ClusterWorkers
@@ -102,7 +102,7 @@ class Runs:
             self._save(suite, record_so_far(suite))
             yield suite
 
-    def finish(self, job: Try, future: Future[Played], /) -> None:
+    def finish(self, job: Try, future: Future[TestResult], /) -> None:
         """Take the result of a try."""
         suite = self._owners.pop(job)
         played = suite.finish(job, future, self._clusters.foreign_since(job.began_s) if self._clusters else frozenset())

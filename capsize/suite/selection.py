@@ -7,7 +7,8 @@ from fnmatch import fnmatchcase
 from itertools import islice
 
 from capsize.errors import UsageError, no_such
-from capsize.suite.listing import Listing, PlannedTest
+from capsize.suite.listing import Listing
+from capsize.suite.test import Test
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,7 +27,7 @@ class Selection:
         words = [word for pattern in self.patterns for word in ("-k", pattern)]
         return words if self.shard is None else [*words, "--shard", self.shard]
 
-    def select(self, listing: Listing) -> list[PlannedTest]:
+    def select(self, listing: Listing) -> list[Test]:
         """Return the selected tests of all shards, in order. Raises UsageError for a pattern that selects nothing."""
         tests = {test.name: test for test in listing.tests()}
         for test in filter(None, map(listing.extra_test, (*self.patterns, *self.failed))):
@@ -47,7 +48,7 @@ class Selection:
         """Return the names that fit a pattern, if there is any."""
         return [name for name in names if any(_contains(name, pattern) for pattern in self.patterns or ("",))]
 
-    def own_tests(self, selected: Sequence[PlannedTest]) -> list[PlannedTest]:
+    def own_tests(self, selected: Sequence[Test]) -> list[Test]:
         """Return the tests of the shard. Only names count, so that machines which skip different tests still agree."""
         own = set(self.share_of(dict.fromkeys(_stem(test.name) for test in selected)))
         return [test for test in selected if _stem(test.name) in own]
@@ -94,5 +95,5 @@ def _matching(pattern: str, names: Sequence[str]) -> list[str]:
     raise no_such("test", pattern, names, flag="-k")
 
 
-def _with_seed(test: PlannedTest, seed: int | None) -> PlannedTest:
+def _with_seed(test: Test, seed: int | None) -> Test:
     return test if seed is None else replace(test, config=replace(test.config, seed=seed))

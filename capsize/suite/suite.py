@@ -22,10 +22,12 @@ from capsize.run.output.progress_listener import ProgressListener
 from capsize.run.plan.setup import Traits
 from capsize.suite.busy_machine import can_cause_error
 from capsize.suite.library import PlayLibrary
-from capsize.suite.listing import LIBRARY, RANDOM, Listing, PlannedTest, seed_for
-from capsize.suite.playing import Played, PlayTest
+from capsize.suite.listing import Listing
+from capsize.suite.playing import PlayTest
+from capsize.suite.result import TestResult
 from capsize.suite.retries import Again, Confirmed, EndedTry, confirmed_by, further_try, result_of, shared_resources
 from capsize.suite.selection import Selection
+from capsize.suite.test import LIBRARY, RANDOM, Test, seed_for
 from capsize.suite.workers import Task
 from capsize.text.progress_lines import warning
 
@@ -43,8 +45,8 @@ AFTER_STALL_S, AFTER_STALL_ELECTIONS = 10.0, 5
 class Try:
     """The job that plays a test once. `again` is None for its first try."""
 
-    task: Task[PlannedTest, Any]
-    given: PlannedTest
+    task: Task[Test, Any]
+    given: Test
     again: Again | None = None
     had_company: bool = False
     began_s: float = 0.0
@@ -59,8 +61,8 @@ class Try:
 class Entry:
     """A test as it was last played, with the result that counts."""
 
-    test: PlannedTest
-    played: Played
+    test: Test
+    played: TestResult
     tries: tuple[EndedTry, ...] = ()
 
 
@@ -134,7 +136,7 @@ class Suite:
         words = [*words, *(word for name in self.task.ignore for word in ("--ignore", name))]
         return " ".join([config.command(), *map(shlex.quote, words)])
 
-    def _repeat(self, selected: Sequence[PlannedTest]) -> str:
+    def _repeat(self, selected: Sequence[Test]) -> str:
         """In a command, --last-failed would mean another run, so its tests are named instead."""
         config, selection = self.config, self.selection
         if selection.failed:
@@ -147,7 +149,7 @@ class Suite:
         is_needed = RANDOM in names or not self.config.then.keys().isdisjoint(load(self.config.system).drawn)
         return self.config if is_needed or not self.config.has_default_faults else replace(self.config, then={})
 
-    def _in_order(self, tests: Sequence[PlannedTest]) -> list[PlannedTest]:
+    def _in_order(self, tests: Sequence[Test]) -> list[Test]:
         """Begin with the shortest test: it runs alone, to show whether the server starts and what a cluster shares.
 
         The longest follow. Under a time limit, or until a first failure, those that find the worst bugs do instead.
@@ -166,7 +168,7 @@ class Suite:
             self.entries[self.stand_in.name] = Entry(self.stand_in, _unplayed(self.stand_in))
             self._waiting.append(self._job(self.stand_in))
 
-    def _job(self, test: PlannedTest) -> Try:
+    def _job(self, test: Test) -> Try:
         if test.name == LIBRARY and test.setup.is_chosen:
             return Try(PlayLibrary(self.task.root, self.task.ignore, keeps_pass=self._has_one_playable), test)
         return Try(self.task, test)
@@ -187,7 +189,7 @@ class Suite:
         has_failure = any(self._has_failed(job.given) for job in self._alone)
         return has_failure or (bool(self._alone) and not self._waiting)
 
-    def _has_failed(self, test: PlannedTest) -> bool:
+    def _has_failed(self, test: Test) -> bool:
         return any(each.played.result == Result.FAILED for each in self.entries[test.name].tries)
 
     @property
@@ -206,16 +208,16 @@ class Suite:
             if tries and further_try(tries, self._confirmed) is None:  # another test has meanwhile confirmed it
                 self._settle(self.entries[job.given.name].test, result_of(tries, self._confirmed))
             elif not tries and self._is_cut_off(job.given):
-                self._settle(job.given, Played(Result.LEFT, "the time limit was over"))
+                self._settle(job.given, TestResult(Result.LEFT, "the time limit was over"))
             elif (obstacle := self._late_obstacle(job.given)) is not None:
-                self._settle(job.given, Played(Result.SKIPPED, obstacle))
+                self._settle(job.given, TestResult(Result.SKIPPED, obstacle))
             else:
                 self._running += 1
                 job.given, job.began_s = self._with_setup(job), time.monotonic()
                 return job
         return None
 
-    def _is_cut_off(self, test: PlannedTest) -> bool:
+    def _is_cut_off(self, test: Test) -> bool:
         is_wanted = test.name == RANDOM or any(test.name in names for names in self.named.values())
         return self._is_limited and not self._has_time and not is_wanted
 
@@ -230,7 +232,7 @@ class Suite:
                 return self._job(test)
         return self._waiting.popleft() if self._waiting else None
 
-    def _late_obstacle(self, test: PlannedTest) -> str | None:
+    def _late_obstacle(self, test: Test) -> str | None:
         """Return why a test does not apply, as far as only running servers show it."""
         hooks = next((traits.hooks for traits in self._traits.values() if traits.hooks is not None), None)
         kind = built_in_scenario(test.scenario or "") if test.setup.is_chosen else None
@@ -238,7 +240,7 @@ class Suite:
             return f"needs {', '.join(sorted(lacking))}, which the adapter of {self.config.system} does not have"
         return test.obstacle
 
-    def _with_setup(self, job: Try) -> PlannedTest:
+    def _with_setup(self, job: Try) -> Test:
         test = job.given
         setup = replace(test.setup, suite=self.record.name, campaign=self.record.campaign)
         if not self.is_single:
@@ -259,7 +261,7 @@ class Suite:
             usual_workload=usual,
         )
 
-    def finish(self, job: Try, future: Future[Played], foreign: Set[str] = frozenset()) -> Played:
+    def finish(self, job: Try, future: Future[TestResult], foreign: Set[str] = frozenset()) -> TestResult:
         """Take the result of a try, and return it. `foreign` is that of `EndedTry`."""
         self._running -= 1
         played, entry = self._result_of(future), self.entries[job.given.name]
@@ -295,18 +297,18 @@ class Suite:
             return replace(played, lines=(*played.lines, line))
         return played
 
-    def _other_snapshots(self, job: Try, played: Played) -> dict[str, str]:
+    def _other_snapshots(self, job: Try, played: TestResult) -> dict[str, str]:
         """Return the options that the scenario of a missed first try asks for."""
         scenario = played.scenario if played.result == Result.MISSED and job.again is None else None
         if scenario is None or not (scenario.is_hidden or scenario.wants_snapshots):
             return {}
         return self._listing.other_snapshots(job.given.config, more=scenario.wants_snapshots)
 
-    def _result_of(self, future: Future[Played]) -> Played:
+    def _result_of(self, future: Future[TestResult]) -> TestResult:
         try:
             played = future.result()
         except EndedEarly as error:
-            return Played(Result.LEFT, str(error))
+            return TestResult(Result.LEFT, str(error))
         except Exception as error:
             is_first = not any(entry.tries and entry.played.result != Result.SKIPPED for entry in self.entries.values())
             if not isinstance(error, CapsizeError):  # a bug of capsize, of an adapter, or of the caller's listener
@@ -319,11 +321,11 @@ class Suite:
                 self.error = error
             if is_first or self._errors >= MAX_ERRORS:
                 self.end(f"{self._errors} tests in a row could not run")
-            return Played(Result.UNKNOWN, f"it could not run: {error}", 2, is_excusable=can_cause_error(error))
+            return TestResult(Result.UNKNOWN, f"it could not run: {error}", 2, is_excusable=can_cause_error(error))
         self._errors = 0
         return played
 
-    def _settle(self, test: PlannedTest, played: Played) -> None:
+    def _settle(self, test: Test, played: TestResult) -> None:
         self.entries[test.name] = replace(self.entries[test.name], test=test, played=played)
         self.order.append(test.name)
         if played.result == Result.FAILED:  # it began beside the test that could not start
@@ -357,11 +359,11 @@ class Suite:
         self._waiting.clear()
         for job in jobs:
             entry = self.entries[job.given.name]
-            left = Played(Result.LEFT, self.ended_by)
+            left = TestResult(Result.LEFT, self.ended_by)
             self._settle(entry.test, result_of(entry.tries, self._confirmed) if entry.tries else left)
 
 
-def _varied(test: PlannedTest, again: Again, number: int, options: dict[str, str]) -> PlannedTest:
+def _varied(test: Test, again: Again, number: int, options: dict[str, str]) -> Test:
     """Return the test for the try after this `number`."""
     if again == Again.ALONE:
         return test
@@ -371,8 +373,8 @@ def _varied(test: PlannedTest, again: Again, number: int, options: dict[str, str
     return replace(test, config=config, setup=replace(test.setup, tries=1))  # all other workers wait for it
 
 
-def _unplayed(test: PlannedTest) -> Played:
-    return Played(Result.LEFT) if test.obstacle is None else Played(Result.SKIPPED, test.obstacle)
+def _unplayed(test: Test) -> TestResult:
+    return TestResult(Result.LEFT) if test.obstacle is None else TestResult(Result.SKIPPED, test.obstacle)
 
 
 def _key(config: RunConfig) -> frozenset[tuple[str, str]]:

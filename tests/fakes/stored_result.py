@@ -4,10 +4,10 @@ from capsize.config import RunConfig
 from capsize.history.suite_record import Result
 from capsize.report.stored_run import StoredRun
 from capsize.run.runner import Finished
-from capsize.suite.playing import Played
+from capsize.suite.result import TestResult
 
 
 def result_in(folder, valid, alarms=(), reason=None, seconds=0.0):
     finished = Finished(RunConfig(seed=1), folder, StoredRun.read(folder).verdict, None)
     result = {True: Result.PASSED, False: Result.FAILED, "unknown": Result.UNKNOWN}[valid]
-    return Played(result, reason, finished=finished, seconds=seconds, alarms=tuple(alarms))
+    return TestResult(result, reason, finished=finished, seconds=seconds, alarms=tuple(alarms))

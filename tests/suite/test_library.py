@@ -10,12 +10,12 @@ from capsize.cluster.system import Library
 from capsize.config import RunConfig
 from capsize.run.plan.setup import Setup
 from capsize.suite.library import PlayLibrary
-from capsize.suite.listing import PlannedTest
+from capsize.suite.test import Test
 
 
 def simulate(root, ignore=(), **options):
     config = RunConfig(system="fake_cluster:FakeWithLibrary", seed=5, options=options)
-    return PlayLibrary(root, ignore).execute(PlannedTest("library", config, Setup()))
+    return PlayLibrary(root, ignore).execute(Test("library", config, Setup()))
 
 
 @pytest.mark.slow

@@ -16,7 +16,8 @@ from capsize.report.junit import junit_xml
 from capsize.report.suite_text import suite_lines
 from capsize.suite.conclusion import final_record
 from capsize.suite.listing import Listing
-from capsize.suite.playing import Played, PlayTest
+from capsize.suite.playing import PlayTest
+from capsize.suite.result import TestResult
 from capsize.suite.retries import Again, EndedTry, confirmed_by, further_try, result_of
 from capsize.suite.runs import Runs
 from capsize.suite.selection import Selection
@@ -111,10 +112,10 @@ def test_a_stall_is_printed_before_it_is_confirmed(play):
     ("used_alone", "result"), [({"/var/lock"}, "passed"), ({"/tmp/b"}, "failed"), (set(), "failed")]
 )
 def test_a_crash_is_excused_only_if_the_clusters_prove_to_share_a_file(used_alone, result):
-    tries = [EndedTry(Played(Result.FAILED, exit_code=1), had_company=True, foreign={"/var/lock", "/tmp/a"})]
+    tries = [EndedTry(TestResult(Result.FAILED, exit_code=1), had_company=True, foreign={"/var/lock", "/tmp/a"})]
     assert further_try(tries, set()) == Again.ALONE
     assert result_of(tries, set()).result == "failed"
-    tries.append(EndedTry(Played(Result.PASSED), again=Again.ALONE, foreign=used_alone))
+    tries.append(EndedTry(TestResult(Result.PASSED), again=Again.ALONE, foreign=used_alone))
     confirmed = confirmed_by(tries)
     assert (further_try(tries, confirmed), result_of(tries, confirmed).result) == (None, result)
     assert further_try(tries[:1], confirmed) == (Again.ALONE if result == "passed" else None)

@@ -16,7 +16,8 @@ from capsize.finding.sources import schedule_of
 from capsize.history.suite_record import Result
 from capsize.report.stored_run import StoredRun
 from capsize.run.runner import Finished
-from capsize.suite.playing import Played, PlayTest
+from capsize.suite.playing import PlayTest
+from capsize.suite.result import TestResult
 from capsize.suite.test import Test
 
 
@@ -53,7 +54,7 @@ class RealSearch:
         self._fixed, original = reproducer.split(keeps)
         stored = replace(original, schedule=schedule_of(run))
         finished = Finished(reproducer.config, run, StoredRun.read(run).verdict, None)
-        result = Played(Result.FAILED, finished=finished, seconds=original.time_limit_s, alarms=(anomaly,))
+        result = TestResult(Result.FAILED, finished=finished, seconds=original.time_limit_s, alarms=(anomaly,))
         first = Try(stored, Purpose.SEARCH, observe(anomaly, result, stored.schedule))
         workloads = () if "workload" in keeps else other_workloads(reproducer.config, first.outcome.witness)
         self.search = Search(original, first, log, accept=accept, workloads=workloads)
@@ -66,7 +67,7 @@ class RealSearch:
         test = self._fixed.shrunk_to(planned.candidate).test(self._name)
         return TryJob(self._task, replace(test, is_variant=planned.candidate is not self.search.original), planned)
 
-    def outcome_of(self, job: TryJob, result: Played) -> Outcome:
+    def outcome_of(self, job: TryJob, result: TestResult) -> Outcome:
         """Return what the result of a try shows about the anomaly."""
         schedule = job.planned.candidate.unrolled
         return observe(self._finding.anomaly, result, schedule, guilty=self.search.guilty_scenarios)

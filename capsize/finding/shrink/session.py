@@ -24,7 +24,8 @@ from capsize.history.suite_record import Result
 from capsize.run.interrupts import EndedEarly, Interruption
 from capsize.run.origin.provenance import commit
 from capsize.suite.loop import play
-from capsize.suite.playing import Played, PlayTest
+from capsize.suite.playing import PlayTest
+from capsize.suite.result import TestResult
 from capsize.suite.testbeds.simulated import close_drivers
 from capsize.suite.workers import Workers
 from capsize.text.formatting import count
@@ -139,7 +140,7 @@ class _Tries:
     def next_job(self, running: Sequence[TryJob]) -> TryJob | None:
         return self.real.next_job(self.end_s - time.monotonic(), self.seconds, running)
 
-    def finish(self, job: TryJob, future: Future[Played]) -> None:
+    def finish(self, job: TryJob, future: Future[TestResult]) -> None:
         if self.interruption.by:  # counting only the failures among the runs that were cut would raise the rate
             return
         if (result := future.result()).result == Result.LEFT:
