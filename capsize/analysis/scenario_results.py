@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any
 
+from capsize.history.cluster.scenarios import FULL_FAULT
 from capsize.history.json_object import JsonObject
 from capsize.history.records import SparseRecord
 from capsize.history.verdict import Verdict
@@ -109,6 +110,8 @@ def describe_lack(lacks: Sequence[str]) -> str:
     >>> describe_lack(["last_index", "base_index", "disk"])
     'without evidence: that needs last_index and base_index in the status, and --disk fuse'
     """
+    if FULL_FAULT in lacks:
+        return "it reached its state only in a second try, with half the delay"
     in_status = " and ".join(name for name in lacks if name != "disk")
     needs = [f"{in_status} in the status"] if in_status else []
     needs += ["--disk fuse"] if "disk" in lacks else []

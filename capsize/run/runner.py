@@ -118,8 +118,6 @@ def _attempt(
             if is_named:
                 _require_named_faults(plan, record)
             _try_skip(session, trial, must_keep=is_named and _names_skips(plan))
-            if setup.limit_s is not None:
-                session.end_within(setup.limit_s, f"{setup.limit_s:g} s, because another test has proved a stall")
             with session.advise_on_errors(), session.surviving_bugs():
                 LoadPhase(session, scenarios).run()
                 if plan.default_faults is not None:

@@ -37,8 +37,6 @@ MAX_EARLY, MAX_IN_A_ROW = 3, 6
 """The run ends when this many tests had the same failure before any fault, or this many in a row ended alike."""
 MAX_ERRORS = 3
 """It also ends when this many tests in a row could not start."""
-AFTER_STALL_S, AFTER_STALL_ELECTIONS = 10.0, 5
-"""Once a stall is proved, a scenario gets this time: proving the stall again could take minutes."""
 
 
 @dataclass(slots=True, eq=False)
@@ -250,9 +248,6 @@ class Suite:
         # A scenario that --faults names gets the options of the first default run, not those of a later one.
         elif job.again is None and setup.is_chosen and (test.scenario is None or self.config.faults != (DEFAULT,)):
             setup = replace(setup, repeat=self.command(self._config_for([test.name]), ["-k", test.name]))
-        if Confirmed.STALL in self._confirmed and test.scenario is not None:
-            limit_s = AFTER_STALL_S + AFTER_STALL_ELECTIONS * load(self.config.system).election_s
-            setup = replace(setup, limit_s=limit_s)
         traits = Traits() if job.is_alone else self._traits.get(_key(test.config), Traits())
         usual = None if test.config.workload in self._working else self.config.workload
         return replace(

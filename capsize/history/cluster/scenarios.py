@@ -8,6 +8,8 @@ AIMED_AT = "aimed_at"
 """In the lines of a scenario that is no step of the schedule: the events that it was played for."""
 LACKS = "lacks"
 """In the detail of a scenario's probe line: the fields of `status` that would have shown its state, or "disk"."""
+FULL_FAULT = "full-fault"
+"""Among these: a second try has halved the delay of its fault, so it does not show what the scenario claims."""
 
 
 def is_reached(scenario: RecordedFault) -> bool:

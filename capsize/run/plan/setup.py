@@ -58,8 +58,6 @@ class Setup:
     traits: Traits = Traits()
     bypass: str | None = None
     """How an earlier test has seen the nodes talk past the proxy. The history of this test records that, too."""
-    limit_s: float | None = None
-    """After this time it ends as after Ctrl-C."""
     reports_pass: bool = True
     """Whether it writes its report even if it is valid."""
     changed_once: Mapping[str, Any] = field(default_factory=dict[str, Any])

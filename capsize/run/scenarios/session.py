@@ -18,7 +18,7 @@ from capsize.cluster.node import Node
 from capsize.cluster.system import System
 from capsize.errors import Refused, UsageError
 from capsize.history.cluster.roster import MIN_VOTERS
-from capsize.history.cluster.scenarios import LACKS
+from capsize.history.cluster.scenarios import FULL_FAULT, LACKS
 from capsize.history.operation import Outcome
 from capsize.nemesis.faults.disk import FailOperation
 from capsize.nemesis.faults.shaping import Shaping
@@ -450,6 +450,12 @@ class Session(ClusterControl):
             scenario.targets = list(dict.fromkeys([*scenario.targets, *names]))
             scenario.seen = {"node": next(iter(names), None), "event": event, **evidence, **self._evidence()}
             scenario.write("inject", detail=scenario.seen)
+
+    def eased(self, delay_ms: float) -> float:
+        """Return the delay of a fault; in a second try half of it, and the scenario then cannot pass."""
+        if self.tries > 1:
+            self.lacks(FULL_FAULT)
+        return delay_ms / self.tries
 
     def _evidence(self) -> dict[str, Any]:
         points = {"points": list(self._hit_points), "known": self._known_points} if self._known_points else {}

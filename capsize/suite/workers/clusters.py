@@ -14,6 +14,7 @@ import time
 from collections import deque
 from collections.abc import Callable, Sequence
 from concurrent.futures import Future
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from statistics import fmean
@@ -181,20 +182,25 @@ class ClusterWorkers:
             self._is_isolated = len(self._inspected) >= (2 * systems if first else systems)
 
     def _measure(self) -> None:
-        before_s, busy_before_s = time.monotonic(), self._machine.busy_s()
-        turns = itertools.count()
-        while not self._stopped.wait(SAMPLE_S):
-            now_s, busy_s = time.monotonic(), self._machine.busy_s()
-            inspections = self._inspections  # a slow inspection must not count for the next run
-            own = [] if self._is_parallel else [run for run in run_manifests() if _is_cluster_of(run, {os.getpid()})]
-            if clusters := len(own) or sum(future.running() for future in list(self._running)):
-                busy_cores = (busy_s - busy_before_s) / (now_s - before_s)
-                self._samples.append(Sample(clusters, busy_cores, self._free_bytes - self._machine.free_bytes()))
-            if own and not self._is_isolated and (resources := foreign_resources(own[0])) is not None:
-                inspections.append(resources if self._number is None else resources - {UNMEASURED})
-            if self._is_parallel and self._keeps_inspecting:
-                self._inspect_a_worker(next(turns), now_s)
-            before_s, busy_before_s = now_s, busy_s
+        before: tuple[float, float] | None = None
+        for turn in itertools.count():
+            with suppress(OSError):  # out of files, for example: the test itself reports that
+                now = time.monotonic(), self._machine.busy_s()
+                if before is not None:
+                    self._sample(turn, now[0], (now[1] - before[1]) / (now[0] - before[0]))
+                before = now
+            if self._stopped.wait(SAMPLE_S):
+                return
+
+    def _sample(self, turn: int, now_s: float, busy_cores: float) -> None:
+        inspections = self._inspections  # a slow inspection must not count for the next run
+        own = [] if self._is_parallel else [run for run in run_manifests() if _is_cluster_of(run, {os.getpid()})]
+        if clusters := len(own) or sum(future.running() for future in list(self._running)):
+            self._samples.append(Sample(clusters, busy_cores, self._free_bytes - self._machine.free_bytes()))
+        if own and not self._is_isolated and (resources := foreign_resources(own[0])) is not None:
+            inspections.append(resources if self._number is None else resources - {UNMEASURED})
+        if self._is_parallel and self._keeps_inspecting:
+            self._inspect_a_worker(turn, now_s)
 
     def _inspect_a_worker(self, turn: int, now_s: float) -> None:
         """Inspect one cluster only, because that takes some 20 ms."""

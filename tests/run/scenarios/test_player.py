@@ -10,6 +10,7 @@ from again import expect_same_verdict
 from fake_cluster import FakeClient, FakeSystem, World, cluster_of
 from retry import expect_verdict
 
+from capsize.analysis.scenario_results import describe_lack, results_of
 from capsize.checker.liveness.limits import Limits
 from capsize.config import RunConfig, SchedulePattern
 from capsize.errors import DefiniteError, UsageError
@@ -87,6 +88,16 @@ def test_an_exception_names_its_line_heals_everything_and_keeps_the_history(tmp_
     assert "(mine.py:4)" in reason
     assert kill.healed
     assert finished.verdict.figures["health"]["final_reads"]["answered"]
+
+
+def test_a_second_try_with_a_weaker_fault_does_not_pass(tmp_path):
+    body = """
+        session.objects(4).fill().examine()
+        session.require(session.eased(40.0) == 20.0, "no leader came")
+    """
+    (result,) = results_of(play(tmp_path, World(3), body)[0].verdict)
+    assert result.outcome == "without-evidence"
+    assert "half the delay" in describe_lack(result.lacks)
 
 
 def test_a_named_scenario_that_is_not_reached_in_two_tries_leaves_no_verdict(tmp_path):

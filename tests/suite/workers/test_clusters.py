@@ -111,6 +111,18 @@ def test_only_an_engine_on_this_kernel_can_be_measured(monkeypatch, address, ker
     assert (foreign_resources(SimpleNamespace(all=lambda kind: [{}])) == set()) == is_here
 
 
+def test_a_sample_that_lacks_files_is_left_out(monkeypatch: pytest.MonkeyPatch) -> None:
+    calls: list[None] = []
+
+    def busy_s() -> float:
+        calls.append(None)
+        raise OSError("too many open files")
+
+    monkeypatch.setattr(clusters, "SAMPLE_S", 0.005)
+    with closing(ClusterWorkers([RunConfig(seed=1)], SimpleNamespace(**vars(IDLE) | {"busy_s": busy_s}), print)):
+        assert wait_until(lambda: len(calls) > 2, 60.0)
+
+
 def test_hosts_serve_one_cluster() -> None:
     assert declared_resource(RunConfig(seed=1, ssh=Ssh(nodes_file="hosts"))) is not None
     assert declared_resource(RunConfig(seed=1)) is None

@@ -23,7 +23,7 @@ The second try halves the delay, because votes are delayed too and may arrive af
 
 def new_leader(session: Session) -> None:
     """Elect and query a node that has acknowledged entries, but does not know yet that they are committed."""
-    delay_ms = 1000 * NEWS_ELECTIONS * session.election_s() / session.tries
+    delay_ms = session.eased(1000 * NEWS_ELECTIONS * session.election_s())
     objects = session.objects(4).fill()
     node = session.follower()
     session.caught_up()

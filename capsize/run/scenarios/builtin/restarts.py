@@ -115,7 +115,7 @@ def restart_on_slow_disks(session: Session) -> None:
     """Restart all nodes while queries wait. The new leader must hold them until its first entry commits."""
     objects, election_s = session.objects(4).fill(), session.election_s()
     objects.add()
-    stall_ms = max(40.0, 1000 * SLOW_SYNC_ELECTIONS * election_s) / session.tries
+    stall_ms = session.eased(max(40.0, 1000 * SLOW_SYNC_ELECTIONS * election_s))
     with session.nemesis("slow-disk:fsync", on=session.nodes, stall_ms=stall_ms):
         session.restart(session.nodes, wait=True)
         session.reached(None, "all nodes restarted on slow disks")
