@@ -12,7 +12,6 @@ from pathlib import Path
 from typing import Annotated
 
 from capsize.analysis.ignoring import finding_name
-from capsize.checker.liveness.stall import LEFT_BEHIND, STALLS
 from capsize.credentials import with_secrets
 from capsize.diagnosis.catalog import anomaly_name, meaning_of_finding
 from capsize.finding.file import FILE, Finding
@@ -27,8 +26,6 @@ from capsize.suite.trial import TRIAL
 from capsize.text.formatting import count, visible
 from capsize.text.markdown import inline
 
-TIMING_ANOMALIES = STALLS - {LEFT_BEHIND}
-"""Anomalies that a busy machine can also cause. All others are contradictions in the recorded history."""
 UNCONFIRMED_FIX = "gone from its own run, but fresh seeds have not confirmed a fix"
 
 OWN_FORMS = ("folder", "finding", "confirmed")
@@ -88,12 +85,6 @@ class HuntFinding:
     def found_with(self) -> dict[str, str]:
         """The fingerprint of its simulated testbed."""
         return {"program": self.finding.fingerprint or "", "capsize": self.finding.capsize_digest or ""}
-
-    @property
-    def is_confirmed(self) -> bool:
-        """Whether it counts against the system. If a busy machine can explain its runs, it must reproduce first."""
-        is_certain = self.finding.exact or not TIMING_ANOMALIES.issuperset((self.name, *self.other_anomalies))
-        return not self.gone and (is_certain or self.confirmed.came_back > 0)
 
     @property
     def status(self) -> str:

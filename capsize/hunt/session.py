@@ -8,11 +8,10 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
-from capsize.checker.liveness.progress import NAME as PROGRESS
-from capsize.checker.liveness.progress import OPEN_STALL
 from capsize.cluster.backends.run_manifest import ProcessIdentity
 from capsize.errors import StoreError
 from capsize.history import store
+from capsize.hunt.doubts import is_open_stall
 from capsize.hunt.finding import UNCONFIRMED_FIX, HuntFinding
 from capsize.hunt.folder import HuntFolder, Situations
 from capsize.hunt.search import GENERATION_SIZE, Search
@@ -84,20 +83,20 @@ class Hunt:
 
     @property
     def findings(self) -> list[HuntFinding]:
-        """All findings, also those that are gone or unconfirmed."""
+        """All findings, also those that are gone."""
         return self.triage.findings
 
     @property
     def confirmed(self) -> list[HuntFinding]:
         """The findings that count against the system."""
-        return [finding for finding in self.findings if finding.is_confirmed]
+        return [finding for finding in self.findings if not finding.gone]
 
     @property
     def exit_code(self) -> int:
         """1 for confirmed findings; 2 for an unconfirmed stall or fix, or if most tests proved nothing; else 0."""
         if self.confirmed:
             return 1
-        if self.state.open_stall or any(finding.gone in (None, UNCONFIRMED_FIX) for finding in self.findings):
+        if self.state.open_stall or any(finding.gone == UNCONFIRMED_FIX for finding in self.findings):
             return 2
         return 0 if self.runs and not self.state.proved_little else 2
 
@@ -109,6 +108,13 @@ class Hunt:
         covered = self.state.tried.generated.progress()
         return status_line(self.runs, len(self.confirmed), seen, self.state.curve, covered)
 
+    def note_failure(self, result: TestResult) -> None:
+        """Add the failure of a test on real nodes to its finding, or remember its unconfirmed stall."""
+        if result.alarms:
+            self.triage.add(result, self.runs + 1)
+        elif result.finished is not None and is_open_stall(result):
+            self.state.open_stall = f"{result.finished.folder.name}: {result.reason}"
+
     def record_test(self, position: int, test: Test, result: TestResult) -> None:
         """Count and store the result of a new test on real nodes."""
         assert result.finished is not None
@@ -116,14 +122,10 @@ class Hunt:
         reached: Situations = ()
         self.state.count(result.valid, result.reason)
         self.state.tried.unknown_runs += result.valid == "unknown"
-        if result.valid == "unknown" and OPEN_STALL in result.finished.verdict.figures.get(PROGRESS, ()):
-            self.state.open_stall = f"{folder.name}: {result.reason}"
         with contextlib.suppress(StoreError):  # the user may have removed the test
             reached = situations(folder / store.HISTORY)
             for sentence in self.state.tried.add(folder, test.config.workload):
                 self.log(left_out_line(sentence))
-        if result.alarms:
-            self.triage.add(result, self.runs + 1)
         self._store({position: reached})
 
     def record_trials(self, results: Mapping[int, TrialResult]) -> None:

@@ -9,15 +9,16 @@ import itertools
 import logging
 import math
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from concurrent.futures import Future
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any
 
 from capsize.errors import CapsizeError, Refused, StoreError, in_words
 from capsize.finding.time_limit import TIME_LIMIT, time_limit
 from capsize.history.suite_record import Result
+from capsize.hunt.doubts import Doubts, HuntTry
 from capsize.hunt.failures import Failures
 from capsize.hunt.search import GENERATION_SIZE, simulate_as_stored
 from capsize.hunt.session import Hunt
@@ -25,11 +26,11 @@ from capsize.hunt.triage import Repetition
 from capsize.run.interrupts import EndedEarly, Interruption
 from capsize.suite.loop import play
 from capsize.suite.parallel_note import PARALLEL_NOTE, may_have_shared
-from capsize.suite.playing import PlayTest
 from capsize.suite.result import TestResult
 from capsize.suite.test import Test
 from capsize.suite.trial import Trial, TrialResult
 from capsize.suite.workers import Call, InProcess, Task, Workers
+from capsize.suite.workers.clusters import ClusterWorkers
 from capsize.text.formatting import count
 
 logger = logging.getLogger(__name__)
@@ -45,15 +46,6 @@ TIME_IS_OVER = "time limit reached"
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class NewTest:
-    """A job that plays the test at one position of the hunt."""
-
-    task: PlayTest
-    given: Test
-    positions: Sequence[int]
-
-
-@dataclass(frozen=True, slots=True, eq=False)
 class NewTrials:
     """A job that simulates the trials at these positions."""
 
@@ -62,7 +54,7 @@ class NewTrials:
     positions: Sequence[int]
 
 
-Job = NewTest | NewTrials | Repetition
+Job = HuntTry | NewTrials | Repetition
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,6 +81,7 @@ def run_hunt(hunt: Hunt, limits: Limits, workers: Workers | None = None) -> str:
             return supply.end_reason() or TIME_IS_OVER
         finally:
             with contextlib.suppress(StoreError):
+                supply.close()
                 hunt.save()
                 hunt.triage.write_issues()
 
@@ -107,8 +100,9 @@ class _Supply:
         self._started = hunt.runs
         """The tests that count against the limit: all that have begun, except those that could not run."""
         self._started_s: dict[Job, float] = {}
-        """The wall time at which each running job began."""
-        self._failures = Failures(hunt.log)
+        """When each running job began."""
+        self._with_company: set[Job] = set()
+        self._failures, self._doubts = Failures(hunt.log), Doubts()
         self._beside_failure: set[Job] = set()
         """The jobs that ran when the latest one failed. One cause fails them all, so they count as one."""
         self._findings_first = self._has_announced_end = self._has_ended_workers = False
@@ -132,15 +126,20 @@ class _Supply:
             self._interruption.wait(min(self._failures.pause_s, self._limits.seconds - self._hunt.state.seconds))
             self._failures.pause_s = 0
         self._announce_end(running)
+        if running and (self._doubts.waiting or any(isinstance(each, HuntTry) and each.is_alone for each in running)):
+            return None
         job: Job | None = None
         with contextlib.suppress(EndedEarly):  # the first trials play scripts
             job = None if self._interruption.by else self._choose_job(running, ending=self.end_reason() is not None)
         if job is not None:
-            self._started_s[job] = time.time()
+            self._started_s[job] = time.monotonic()
+            self._with_company.update([*running, job] if running else ())
         return job
 
     def _choose_job(self, running: Sequence[Job], *, ending: bool) -> Job | None:
         hunt = self._hunt
+        if self._doubts.waiting:
+            return self._doubts.waiting.popleft()
         self._findings_first = not self._findings_first
         if ending or (self._findings_first and hunt.findings):
             busy = {job.hunted for job in running if isinstance(job, Repetition)}
@@ -151,7 +150,7 @@ class _Supply:
         self._started += len(job.positions)
         return job
 
-    def _new_job(self, positions: Iterator[int], running: Sequence[Job]) -> NewTest | NewTrials:
+    def _new_job(self, positions: Iterator[int], running: Sequence[Job]) -> HuntTry | NewTrials:
         hunt, simulator = self._hunt, self._hunt.search.simulator
         trials: list[Trial]
         if hunt.generator is None:
@@ -162,37 +161,60 @@ class _Supply:
             group = [next(positions)]
             chosen = hunt.search.batch_or_number(group[0])
             if isinstance(chosen, int):
-                tests = [job.given for job in running if isinstance(job, NewTest)]
-                return NewTest(hunt.task, hunt.test(chosen, tests), group)
+                tests = [job.given for job in running if isinstance(job, HuntTry)]
+                return HuntTry(hunt.task, hunt.test(chosen, tests), positions=group)
             trials = [chosen]
         assert simulator is not None
         return NewTrials(Call(partial(simulate_as_stored, simulator)), trials, group)
 
     def finish(self, job: Job, future: Future[Any]) -> None:
-        del self._started_s[job]
+        began_s, had_company = self._started_s.pop(job), job in self._with_company
+        self._with_company.discard(job)
         hunt, result = self._hunt, self._result_of(job, future)
         known = len(hunt.findings)
         self._has_new_run |= result is None or isinstance(result, TestResult)
         if isinstance(job, Repetition):
-            if result is not None or not self._interruption.by:
-                job.record(result)
+            is_other_failure = (result is not None or not self._interruption.by) and job.record(result)
+            if is_other_failure and isinstance(job.given, Test):
+                self._weigh(HuntTry(job.task, job.given, had_company=had_company, began_s=began_s), result)
+        elif isinstance(job, HuntTry) and (result is not None or job.tries):
+            self._weigh(replace(job, had_company=had_company, began_s=began_s), result or TestResult(Result.LEFT))
         elif result is None:
             self._started -= len(job.positions)
             if not self._interruption.by:
                 self._waiting |= dict.fromkeys(job.positions)
-        elif isinstance(job, NewTest):
-            hunt.record_test(job.positions[0], job.given, result)
-            self._waiting |= dict.fromkeys(job.positions)
         else:
             self._waiting |= zip(job.positions, result, strict=True)
         if any(may_have_shared(new.run(new.first), len(self._started_s) + 1) for new in hunt.findings[known:]):
             hunt.log(PARALLEL_NOTE)
 
+    def _weigh(self, job: HuntTry, result: TestResult) -> None:
+        """Record the result of a try, unless it needs a further one."""
+        clusters = self._workers if isinstance(self._workers, ClusterWorkers) else None
+        foreign = frozenset[str]() if clusters is None else clusters.foreign_since(job.began_s)
+        settled = self._doubts.add(job, result, foreign)
+        if result.alarms and all(each.given is not job.given for each, _ in settled):
+            self._hunt.log(f"confirm   {result.names[0]} showed beside other tests; playing that test again, alone")
+        if self._doubts.shared and clusters is not None:
+            clusters.stay_alone(f"all clusters use {min(self._doubts.shared)}")
+        self._record(settled)
+
+    def _record(self, settled: Iterable[tuple[HuntTry, TestResult]]) -> None:
+        for job, result in settled:
+            self._hunt.note_failure(result)
+            for position in job.positions:
+                self._hunt.record_test(position, job.given, result)
+                self._waiting[position] = None
+
+    def close(self) -> None:
+        """Record the failures that got no further try."""
+        self._record(self._doubts.give_up())
+
     def _result_of(self, job: Job, future: Future[Any]) -> Any:
         """Return the result of a job; None if it could not run."""
         try:
             result = future.result()
-            if isinstance(job, NewTest) and result.finished is None:
+            if isinstance(job, HuntTry) and result.finished is None:
                 raise Refused(result.reason)
         except EndedEarly:
             return None
@@ -223,8 +245,8 @@ class _Supply:
             self._has_new_run = False
             hunt.folder.remove_old_runs(
                 self._limits.disk_bytes,
-                keep=hunt.triage.evidence,
-                busy_since_s=min(self._started_s.values(), default=math.inf) - FILE_TIME_STEP_S,
+                keep=hunt.triage.evidence | self._doubts.evidence,
+                busy_since_s=min(self._started_s.values(), default=math.inf) - now_s + time.time() - FILE_TIME_STEP_S,
                 starting=max(0, self._workers.size - len(running)),
             )
         if now_s - self._shown_at_s >= SHOW_EVERY_S:

@@ -37,12 +37,15 @@ MAX_FRESH_SEEDS = 400
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Repetition:
-    """A job that shrinks a finding or measures its rate. `record` takes its result; None if it could not run."""
+    """A job that shrinks a finding or measures its rate. `record` takes its result; None if it could not run.
+
+    It returns True if the result is a failure of another kind.
+    """
 
     task: Task[Any, Any]
     given: Test | Trial
     hunted: HuntFinding
-    record: Callable[[Any], None]
+    record: Callable[[Any], bool | None]
 
 
 def _evidence_of(result: TestResult | TrialResult) -> str:
@@ -207,9 +210,9 @@ class Triage:
             del self._searches[hunted]
         return job
 
-    def _record_try(self, hunted: HuntFinding, job: TryJob, result: TestResult | None) -> None:
+    def _record_try(self, hunted: HuntFinding, job: TryJob, result: TestResult | None) -> bool:
         if result is None:
-            return
+            return False
         self._state.tries += 1
         real, runs = self._searches[hunted], {*self.evidence, _evidence_of(result)}
         search, before, outcome = real.search, real.search.best, real.outcome_of(job, result)
@@ -222,11 +225,12 @@ class Triage:
             hunted.best = Failure(shown.related, shown.seconds, run)
         if search.best.complexity < before.complexity:
             self._log(f"smaller   {hunted.name}: {search.best}")
-        if outcome.unrelated and not outcome.came_back:
-            self.add(result, self._state.runs)
+        if is_other_failure := bool(outcome.unrelated) and not outcome.came_back:
+            runs.discard(outcome.run)
         hunted.write_up()
         for name in filter(None, runs - self.evidence):
             self._folder.remove_run(name)
+        return is_other_failure
 
     # -- on the simulator --------------------------------------------------------------------------------------------
     def _simulator_of(self, hunted: HuntFinding) -> SimulatedCore | None:

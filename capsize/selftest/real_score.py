@@ -16,11 +16,11 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
+from capsize.checker.liveness.stall import LEFT_BEHIND, STALLS
 from capsize.config import RunConfig
 from capsize.errors import CapsizeError, StoreError
 from capsize.history.records import Record
 from capsize.history.store import store_errors
-from capsize.hunt.finding import TIMING_ANOMALIES
 from capsize.run.interrupts import EndedEarly, interruptible
 from capsize.run.runner import run
 from capsize.selftest.simulated_score import CLEAN
@@ -165,7 +165,7 @@ class AttemptTask:
     def execute(self, name: str) -> Attempt:
         """Make one attempt. If a mutant only failed to recover in time, repeat it: a busy machine looks the same."""
         first = self._attempt(name)
-        if not first.checks or not set(first.checks) <= TIMING_ANOMALIES:
+        if not first.checks or not set(first.checks) <= STALLS - {LEFT_BEHIND}:
             return first
         again = self._attempt(name)
         return replace(again, seconds=round(first.seconds + again.seconds, 1))

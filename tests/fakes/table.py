@@ -7,6 +7,7 @@ from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
 
+from scripted_tests import verdict_of
 from stored_result import result_in
 
 from capsize.config import RunConfig
@@ -72,6 +73,11 @@ def _lines(schedule):
 def showing(result, *alarms):
     """Return the result with these anomalies instead of its own."""
     return replace(result, result=Result.FAILED if alarms else Result.PASSED, alarms=alarms)
+
+
+def stalled(result):
+    finished = replace(result.finished, verdict=verdict_of("majority-stalled", ""))
+    return replace(showing(result, "majority-stalled"), finished=finished, exit_code=1, is_stall=True)
 
 
 def hunt(folder, table, *, library=None, ignore=(), **more):

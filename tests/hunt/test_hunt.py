@@ -289,44 +289,6 @@ def test_a_finding_counts_each_repetition_as_soon_as_it_ended(tmp_path: Path) ->
     assert "It has not been repeated yet" not in (finding.folder / "issue.md").read_text()
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("comes_back", [False, True])
-def test_what_a_busy_machine_can_cause_counts_only_if_it_comes_back(tmp_path: Path, comes_back: bool) -> None:
-    class Slow(Table):
-        invalid_runs = 0
-
-        def execute(self, trial):
-            result = super().execute(trial)
-            if not result.alarms or (self.invalid_runs and not comes_back):
-                return showing(result)
-            self.invalid_runs += 1
-            return replace(result, alarms=("did-not-recover",))
-
-    testbed = Slow()
-    made = hunt(tmp_path / "hunt", testbed)
-    run_hunt(made, Limits(3600, runs=40))
-    assert [finding.name for finding in made.findings] == ["did-not-recover"]
-    assert (made.exit_code, len(made.confirmed)) == ((1, 1) if comes_back else (2, 0))
-    assert f"{len(made.confirmed)} finding" in made.status()
-
-
-@pytest.mark.parametrize(
-    ("first", "later", "counts"),
-    [
-        (("did-not-recover",), (), False),
-        (("replica-left-behind",), (), True),
-        ((), ("lost-write",), True),
-    ],
-)
-def test_a_stall_does_not_hide_a_certain_anomaly_of_its_runs(tmp_path: Path, first, later, counts) -> None:
-    testbed = Table()
-    made = hunt(tmp_path / "hunt", testbed)
-    result = testbed.execute(testbed.test(1, 1))
-    for number, others in enumerate((first, later)):
-        made.triage.add(showing(result, "reads-stalled", *others), number)
-    assert [finding.is_confirmed for finding in made.findings] == [counts]
-
-
 @pytest.mark.parametrize(("figures", "first_word"), [({}, "NOTHING"), ({"progress": {OPEN_STALL: True}}, "UNKNOWN")])
 def test_a_hunt_with_an_unproved_stall_is_unknown(tmp_path: Path, figures, first_word) -> None:
     table = Table()
@@ -334,7 +296,8 @@ def test_a_hunt_with_an_unproved_stall_is_unknown(tmp_path: Path, figures, first
     for position in range(2):
         made.record_test(position, test, result := showing(table.execute(test)))
     finished = replace(result.finished, verdict=Verdict("run", {}, figures=figures))
-    made.record_test(2, test, replace(result, result=Result.UNKNOWN, finished=finished))
+    made.note_failure(unknown := replace(result, result=Result.UNKNOWN, finished=finished))
+    made.record_test(2, test, unknown)
     made.state = HuntState.from_json(made.state.to_json())
     text = as_text(made, "its time is over", 1, "again")
     assert text.startswith(first_word)

@@ -6,7 +6,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from table import Table, hunt, showing
+from table import Table, hunt, showing, stalled
 
 from capsize.errors import BackendError
 from capsize.history import store
@@ -28,6 +28,8 @@ class Sound(Table):
             raise verdict
         self.seeds.append(test.config.seed)
         result = showing(super().execute(test))
+        if verdict == "stall":
+            return stalled(result)
         return result if verdict is True else replace(result, result=Result.UNKNOWN, exit_code=2)
 
 
@@ -76,6 +78,45 @@ def test_runs_that_fail_together_count_as_one_failure(tmp_path: Path, monkeypatc
     made = hunt(tmp_path, Sound((BackendError("the engine restarts"),) * 8))
     run_hunt(made, Limits(3600, runs=9), Crowd(8, monkeypatch, index=0))
     assert (made.runs, made.state.failed) == (9, 8)
+
+
+@pytest.mark.parametrize(("alone", "code"), [(["stall"], 1), ([True, "stall"], 1), ([True, True], 2)])
+def test_a_stall_beside_other_tests_counts_only_if_it_reproduces_alone(tmp_path, monkeypatch, alone, code):
+    table, crowd = Sound(("stall", True, True, *alone)), Crowd(3, monkeypatch, index=0)
+    made = hunt(tmp_path, table)
+    run_hunt(made, Limits(3600, runs=3), crowd)
+    tries = slice(3, 3 + len(alone))
+    assert (table.seeds[tries], crowd.busy[tries]) == ([table.seeds[0]] * len(alone), [1] * len(alone))
+    assert (made.exit_code, made.runs, len(made.findings)) == (code, 3, code % 2)
+
+
+def test_one_confirmed_stall_spares_the_others_their_tries_and_an_unknown_test_gets_none(tmp_path, monkeypatch):
+    table = Sound(("stall", "stall", "unknown", "stall"))
+    made = hunt(tmp_path, table)
+    run_hunt(made, Limits(3600, runs=3), Crowd(3, monkeypatch, index=0))
+    assert [table.seeds.count(seed) for seed in table.seeds[1:3]] == [1, 1]
+    assert [finding.runs for finding in made.findings] == [2]
+
+
+def test_a_hunt_that_is_killed_before_it_confirms_a_stall_is_unknown(tmp_path, monkeypatch):
+    table = Sound(("stall", KeyboardInterrupt()))
+    with pytest.raises(KeyboardInterrupt):
+        run_hunt(hunt(tmp_path, table), Limits(3600), Crowd(2, monkeypatch, index=0))
+    assert "no try alone has confirmed it" in hunt(tmp_path, table).state.open_stall
+
+
+def test_a_stall_that_shrinking_meets_is_confirmed_alone_too(tmp_path, monkeypatch):
+    class Shrunk(Table):
+        def execute(self, test):
+            result = super().execute(test)
+            if test.is_extra:
+                return showing(result, "lost-write")
+            return stalled(result) if crowd.busy[-1] > 1 else showing(result)
+
+    made, crowd = hunt(tmp_path, Shrunk()), Crowd(2, monkeypatch, index=0)
+    run_hunt(made, Limits(3600, runs=4), crowd)
+    assert [finding.name for finding in made.findings] == ["lost-write"]
+    assert made.state.open_stall
 
 
 @pytest.mark.parametrize(("starting", "schedules", "kept"), [(0, 0, "bcde"), (1, 0, "cde"), (1, 100, "de")])

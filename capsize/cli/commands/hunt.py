@@ -267,11 +267,6 @@ def as_text(hunt: Hunt, ended: str, took_s: float, repeat: str, *, over: bool = 
     for finding in hunt.findings:
         if finding.gone:
             lines.append(f"  note    {finding.name} is {finding.gone}")
-        elif not finding.is_confirmed:
-            lines.append(f"  {finding.name}  unconfirmed, because a busy machine can cause it · {finding.status}")
-            if finding.sentence:
-                lines.append(f"      {finding.sentence}")
-            lines.append(f"      repeat  {hunt.triage.command(finding)}")
     if hunt.state.open_stall:
         lines.append(f"  note    a stall is unconfirmed, in the test {hunt.state.open_stall}")
     for label, text in hunt.state.tried.summary():
