@@ -29,9 +29,9 @@ from capsize.doctor.reading import COMPARE, misread
 from capsize.doctor.server_failures import crash, with_crash_first
 from capsize.doctor.workload_cluster import WorkloadCluster
 from capsize.errors import CapsizeError, Declined, in_words
+from capsize.run.evidence.removal import collect_logs_for_error, remove_cluster
 from capsize.run.interrupts import EndedEarly, Interrupted, Interruption, interruptible
 from capsize.run.monitors.machine_watch import raise_file_limit
-from capsize.run.phases.teardown import collect_logs_for_error, remove_cluster
 from capsize.run.plan.requirements import refused_while_running
 from capsize.text.formatting import count
 from capsize.workloads import Workload

@@ -16,6 +16,7 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
+from capsize.analysis.analyze import import_checkers
 from capsize.checker.cluster.expectations import EXPECTATION
 from capsize.checker.cluster.leaked_cuts import PROXY_BYPASSED
 from capsize.checker.cluster.trouble import COPY_LACKS, PART_ENDED
@@ -36,9 +37,12 @@ from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.cluster_admin import ClusterAdmin
 from capsize.nemesis.executor import Nemesis
 from capsize.nemesis.faults.membership import MembershipNotes, readmit_all
+from capsize.nemesis.scenario import Scenario
 from capsize.run.clients.client_process import ClientProcesses
 from capsize.run.clients.pool import ClientPool
 from capsize.run.clients.warm_up import warm_up_programs
+from capsize.run.evidence.members import ask_members, record_refused_members
+from capsize.run.evidence.removal import collect_logs_for_error, remove_cluster
 from capsize.run.interrupts import Interrupted, Interruption
 from capsize.run.liveness.group_probes import GroupProbes
 from capsize.run.liveness.liveness_mode import LivenessMode
@@ -54,12 +58,6 @@ from capsize.run.output.progress_listener import Phase, ProgressListener, RunPro
 from capsize.run.output.record import RunRecord
 from capsize.run.output.results import check_run, preload
 from capsize.run.output.stacks import collect_under_faults
-from capsize.run.phases.final_members import ask_members
-from capsize.run.phases.teardown import (
-    collect_logs_for_error,
-    record_refused_members,
-    remove_cluster,
-)
 from capsize.run.plan.missing_hooks import is_users_own, join_left_out
 from capsize.run.plan.planner import (
     ClusterFactory,
@@ -69,8 +67,8 @@ from capsize.run.plan.planner import (
     plan_for_ready_cluster,
     plan_for_running_servers,
 )
+from capsize.run.plan.postponed_upgrade import with_upgrade_postponed
 from capsize.run.survival.observer import Observer, unused_keys
-from capsize.run.survival.postponed_upgrade import with_upgrade_postponed
 from capsize.supervisor import SupervisedThread, Supervisor, UnexpectedEnd
 from capsize.text.progress_lines import backend_line, left_out_line, options_line, warning
 from capsize.waiter import IDLE, Waiter
@@ -303,10 +301,16 @@ class ClusterRun:
         self._stack.callback(self.voters.stop)
         self.voters.start(self.first_members)
         self.poller.start()
-        if isinstance(workload, SpecWorkload) and workload.query_rules:
+        if isinstance(workload, SpecWorkload) and workload.query_rules and self._compares_state():
             self._ask_empty_cluster(workload)
         self.recorder.phase("load")
-        in_background("imports", preload)
+        in_background("imports", preload if self.plan.setup.reports_pass else import_checkers)
+
+    def _compares_state(self) -> bool:
+        """Return whether the nodes' answers are compared in the end. A brief scenario alone rebuilds no state."""
+        faults = [step.fault for step in self.plan.schedule.steps]
+        is_brief = bool(faults) and all(isinstance(fault, Scenario) and not fault.is_varied for fault in faults)
+        return not is_brief or bool(self.plan.setup.last_checks)
 
     def _record_unexpected_end(self, end: UnexpectedEnd) -> None:
         with contextlib.suppress(StoreError):  # kept in the recorder

@@ -13,6 +13,7 @@ from capsize.history import store
 from capsize.history.verdict import Verdict
 from capsize.nemesis.faults.skip_time import SkipTime
 from capsize.run.cluster_run import ClusterRun
+from capsize.run.experiments.time_steps import TimeSteps
 from capsize.run.interrupts import EndedEarly, Interrupted, interruptible
 from capsize.run.output.progress_listener import ProgressListener
 from capsize.run.output.record import RunRecord
@@ -22,7 +23,6 @@ from capsize.run.phases.load_phase import LoadPhase
 from capsize.run.plan.planner import ClusterFactory, RunPlan, create_cluster, plan_run
 from capsize.run.plan.setup import Setup, Traits
 from capsize.run.scenarios.player import ScenarioPlayer
-from capsize.run.timers.steps import TimeSteps
 from capsize.text.progress_lines import warning
 
 RUNS_PER_COLLECTION = 10

@@ -21,8 +21,8 @@ from capsize.errors import CapsizeError
 from capsize.history.operation import Invocation
 from capsize.run.clients.worker import Worker, clients_of
 from capsize.run.cluster_run import READY_S
+from capsize.run.evidence.removal import remove_cluster
 from capsize.run.interrupts import EndedEarly, Interrupted, interruptible
-from capsize.run.phases.teardown import remove_cluster
 from capsize.run.plan.missing_hooks import is_users_own
 from capsize.run.plan.planner import ClusterFactory, create_cluster, plan_run
 from capsize.text.formatting import visible

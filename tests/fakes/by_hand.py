@@ -53,7 +53,7 @@ class ByHand:
 
 def without_last_elections() -> AbstractContextManager[object]:
     """Let a default run in this block end without making each voter lead. In a `World`, every such try fails."""
-    return patch("capsize.run.experiments.each_voter_leads", lambda session: None)
+    return patch("capsize.run.experiments.listing.each_voter_leads", lambda session: None)
 
 
 @contextlib.contextmanager

@@ -21,10 +21,10 @@ from capsize.history.formats import read_history
 from capsize.history.operation import Reply, freeze, thaw
 from capsize.history.recorder import Recorder
 from capsize.history.verdict import merge
+from capsize.run.experiments.idle_steps import FAULTS
+from capsize.run.experiments.state import SurvivalExperiment
 from capsize.run.plan.setup import Setup
-from capsize.run.survival.experiment import SurvivalExperiment
 from capsize.run.survival.observer import Observer, unused_keys
-from capsize.run.survival.steps import FAULTS
 from capsize.waiter import Waiter
 from capsize.workloads.framework.spec_workload import workload_of
 

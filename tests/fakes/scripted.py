@@ -4,8 +4,8 @@ import itertools
 
 from capsize.run.clients.lanes import Lanes
 from capsize.run.clients.routing import Routing, operations_of
+from capsize.run.clients.scripts.player import Player
 from capsize.run.clients.worker import Worker
-from capsize.run.scripts.player import Player
 
 
 def player_of(workload, nodes, connect, recorder, clock, waiter):

@@ -1,4 +1,4 @@
-"""The objects and the requests of a class's scripts. `capsize/run/scripts/` decides when and where they are sent."""
+"""The objects and the requests of a class's scripts. The clients of a test decide when and where they are sent."""
 
 from collections.abc import Collection, Mapping
 from dataclasses import replace

@@ -17,10 +17,10 @@ from capsize.run.clients.load import GroupOf, Load
 from capsize.run.clients.repeatable import RepeatableCommand, may_send_again
 from capsize.run.clients.request_streams import RequestStreams
 from capsize.run.clients.routing import Routing, operations_of
+from capsize.run.clients.scripts.player import Player
 from capsize.run.clients.sender import Sender
 from capsize.run.clients.worker import MakeClient, Worker, close_clients
 from capsize.run.plan.planner import RunPlan
-from capsize.run.scripts.player import Player
 from capsize.waiter import Waiter
 from capsize.workloads.framework.objects import ObjectSource, source_of
 from capsize.workloads.framework.spec_workload import SpecWorkload

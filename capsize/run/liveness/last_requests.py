@@ -20,10 +20,10 @@ from capsize.cluster.client import in_background
 from capsize.cluster.cluster import leading
 from capsize.errors import NotLeader
 from capsize.nemesis.catching_up import Goal
+from capsize.run.evidence.hosts import is_running
 from capsize.run.liveness.attempts import Attempts
 from capsize.run.liveness.deadlines import MARGIN_NS, Deadline
 from capsize.run.liveness.write_probes import Failure, Probes
-from capsize.run.phases.teardown import is_running
 from capsize.waiter import Waiter
 
 POLL_S = 0.03

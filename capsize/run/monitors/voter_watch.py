@@ -11,7 +11,7 @@ from capsize.cluster.node import Node
 from capsize.errors import StoreError
 from capsize.history.cluster.roster import VOTERS
 from capsize.history.recorder import Recorder
-from capsize.run.phases.final_members import Answer
+from capsize.run.evidence.members import Answer
 from capsize.supervisor import SupervisedThread
 from capsize.waiter import Waiter
 

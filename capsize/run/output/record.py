@@ -21,10 +21,10 @@ from capsize.history.versions import VERSIONS
 from capsize.masking import add_workload_source
 from capsize.nemesis.faults import FAULTS
 from capsize.nemesis.schedule import Schedule
+from capsize.run.evidence.removal import dump_logs
 from capsize.run.monitors.machine_watch import is_full
 from capsize.run.origin.fingerprint import files_of_class, fingerprint_of_cluster
 from capsize.run.origin.provenance import origin, product, tested_program, users_program
-from capsize.run.phases.teardown import dump_logs
 from capsize.run.plan.missing_hooks import is_users_own, missing_hooks, needs_changed_code
 from capsize.run.plan.planner import RunPlan
 from capsize.run.plan.possible_faults import build_simulate_command, explain_families, list_possible_faults

@@ -9,9 +9,9 @@ from capsize.cluster.node import Node
 from capsize.errors import StoreError, in_words
 from capsize.history import store
 from capsize.nemesis.active import ActiveFaults
+from capsize.run.evidence.hosts import is_running
+from capsize.run.evidence.members import ask_members
 from capsize.run.output.record import RunRecord
-from capsize.run.phases.final_members import ask_members
-from capsize.run.phases.teardown import is_running
 
 logger = logging.getLogger(__name__)
 

@@ -1,1 +1,1 @@
-"""The phases of a run after its start: the load, and the steps of its end."""
+"""The phases of a test after its start: the load, and the ending."""

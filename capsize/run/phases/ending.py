@@ -18,15 +18,17 @@ from capsize.cluster.client import in_background
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import freeze
 from capsize.run.cluster_run import ClusterRun
-from capsize.run.experiments import detect_hidden_retries, list_experiments, skip_state
+from capsize.run.evidence.hosts import detect_starvation, unreachable
+from capsize.run.evidence.members import record_members
+from capsize.run.evidence.replicas import compare_replicas
+from capsize.run.experiments.listing import detect_hidden_retries, list_experiments, skip_state
+from capsize.run.experiments.time_steps import TimeSteps
 from capsize.run.liveness.last_requests import LastRequests
 from capsize.run.output.progress_listener import Phase
 from capsize.run.output.results import proves_stall
 from capsize.run.output.stacks import collect_at_end
-from capsize.run.phases.final_members import record_members
-from capsize.run.phases.teardown import compare_replicas, detect_starvation, recover, unreachable
+from capsize.run.phases.recovery import recover
 from capsize.run.scenarios.session import Session
-from capsize.run.timers.steps import TimeSteps
 from capsize.text.progress_lines import warning
 from capsize.workloads.framework.spec_workload import SpecWorkload
 

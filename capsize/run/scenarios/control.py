@@ -23,8 +23,8 @@ from capsize.nemesis.faults.partition import Partition
 from capsize.run.clients.answer import Answer
 from capsize.run.clients.sender import Sender
 from capsize.run.cluster_run import ClusterRun
+from capsize.run.evidence.hosts import is_running
 from capsize.run.liveness.last_requests import LastRequests
-from capsize.run.phases.teardown import is_running
 from capsize.run.plan.planner import explain_unavailable
 from capsize.run.scenarios.blocks import Blocks, block
 from capsize.run.scenarios.calls_beside import CallsBeside

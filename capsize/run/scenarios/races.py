@@ -4,9 +4,9 @@ from dataclasses import replace
 from random import Random
 
 from capsize.checker.cases.script import Event
+from capsize.run.clients.scripts.deck import Deck
+from capsize.run.clients.scripts.races import collide, meet_deadlines
 from capsize.run.scenarios.control import ClusterControl
-from capsize.run.scripts.deck import Deck
-from capsize.run.scripts.races import collide, meet_deadlines
 from capsize.run.timers.busy_objects import EVERY_S, BusyObjects
 from capsize.run.timers.objects import TimedObjects
 

@@ -1,1 +1,1 @@
-"""At the end of a run: ask all nodes the same queries, and take steps that must not change their answers."""
+"""Asks all nodes the same queries, and records their answers. `experiments/state.py` takes the steps in between."""

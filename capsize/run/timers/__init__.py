@@ -1,1 +1,1 @@
-"""What a run does for the timers and events of a class, before and after its load."""
+"""The requests that test the timers and events of a class. `experiments/time_steps.py` says when they are sent."""

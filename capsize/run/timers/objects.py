@@ -12,7 +12,7 @@ from capsize.checker.timers.progress import Progress, Waiting, progress_of
 from capsize.history.clock import Clock
 from capsize.history.columns import History
 from capsize.history.operation import Invocation, Value
-from capsize.run.scripts.player import Play, Player
+from capsize.run.clients.scripts.player import Play, Player
 from capsize.workloads.framework.spec_objects import ServerObject
 
 POLL_S = 0.25

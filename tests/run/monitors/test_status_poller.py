@@ -14,8 +14,8 @@ from capsize.cluster.system import NodeStatus
 from capsize.errors import Refused
 from capsize.history.recorder import Recorder
 from capsize.nemesis.active import ActiveFaults
+from capsize.run.evidence.hosts import detect_starvation
 from capsize.run.monitors.status_poller import StatusPoller
-from capsize.run.phases.teardown import detect_starvation
 from capsize.waiter import Waiter
 
 

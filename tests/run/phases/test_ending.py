@@ -186,7 +186,9 @@ def test_a_wrong_answer_is_read_again_after_one_more_commit(execute, monkeypatch
 @pytest.mark.parametrize("stalls", [False, True])
 def test_timers_are_awaited_unless_the_last_requests_have_failed(execute, monkeypatch, stalls):
     waits, recoveries = [], []
-    monkeypatch.setattr("capsize.run.timers.steps.TimeSteps.test_deadlines", lambda steps: waits.append(steps))
+    monkeypatch.setattr(
+        "capsize.run.experiments.time_steps.TimeSteps.test_deadlines", lambda steps: waits.append(steps)
+    )
     monkeypatch.setattr("capsize.run.phases.ending.recover", lambda cluster, *_, **__: recoveries.append(cluster))
     execute(f"{__name__}:JobServer", f"{__name__}:ExpiringJobs", lambda *_: stalls and recoveries)
     assert bool(waits) is not stalls
@@ -195,7 +197,9 @@ def test_timers_are_awaited_unless_the_last_requests_have_failed(execute, monkey
 @pytest.mark.parametrize("ignores_anomalies", [False, True])
 def test_no_timer_is_awaited_once_the_verdict_is_certain(execute, monkeypatch, ignores_anomalies):
     waits = []
-    monkeypatch.setattr("capsize.run.timers.steps.TimeSteps.test_deadlines", lambda steps: waits.append(steps))
+    monkeypatch.setattr(
+        "capsize.run.experiments.time_steps.TimeSteps.test_deadlines", lambda steps: waits.append(steps)
+    )
     monkeypatch.setattr(JobClient, "_apply", lambda client, op: -1 if op.f == "waiting" else None)
     verdict, _, _ = execute(f"{__name__}:JobServer", f"{__name__}:ExpiringJobs", ignores_anomalies=ignores_anomalies)
     assert verdict.valid is False

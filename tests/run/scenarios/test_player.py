@@ -19,12 +19,12 @@ from capsize.history.cluster.timeline import Timeline
 from capsize.history.verdict import Axis
 from capsize.nemesis.faults import find
 from capsize.run.clients.answer import Answer
+from capsize.run.experiments.every_node import each_voter_leads
 from capsize.run.plan.planner import CreatedCluster
 from capsize.run.plan.setup import Setup
 from capsize.run.runner import run
 from capsize.run.scenarios import player
 from capsize.run.scenarios.builtin import FUNCTIONS
-from capsize.run.scenarios.every_node import each_voter_leads
 from capsize.run.scenarios.session import Session
 
 pytestmark = [pytest.mark.slow, pytest.mark.realtime]

@@ -11,8 +11,8 @@ from capsize.cluster.systems.raft import ReferenceRaft
 from capsize.config import RunConfig
 from capsize.history.operation import Invocation, Reply, freeze
 from capsize.run.plan.planner import plan_run
+from capsize.run.plan.postponed_upgrade import with_upgrade_postponed
 from capsize.run.runner import FIRST_FOLDER, run
-from capsize.run.survival.postponed_upgrade import with_upgrade_postponed
 from capsize.spec import Spec, command, query
 
 

@@ -15,8 +15,8 @@ from capsize.history.operation import Reply
 from capsize.history.recorder import Recorder
 from capsize.run.clients.lanes import Lanes
 from capsize.run.clients.routing import Routing, operations_of
+from capsize.run.clients.scripts.player import Player
 from capsize.run.clients.worker import Worker
-from capsize.run.scripts.player import Player
 from capsize.run.timers.busy_objects import BusyObjects
 from capsize.run.timers.deadlines import DeadlineExperiment
 from capsize.run.timers.objects import TimedObjects

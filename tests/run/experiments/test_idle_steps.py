@@ -13,8 +13,8 @@ from capsize.cluster.system import NodeStatus
 from capsize.config import RunConfig
 from capsize.errors import BackendError, Declined
 from capsize.nemesis.fault import probe_each
+from capsize.run.experiments import idle_steps as module
 from capsize.run.plan.planner import CreatedCluster
-from capsize.run.survival import steps as module
 from capsize.testing.fixture import ClusterUnderTest
 
 pytestmark = [pytest.mark.realtime, pytest.mark.slow]

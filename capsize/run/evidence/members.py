@@ -12,7 +12,7 @@ from capsize.history.json_object import JsonObject
 from capsize.history.recorder import Recorder
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.faults.membership import MembershipNotes
-from capsize.run.phases.teardown import detect_starvation
+from capsize.run.evidence.hosts import detect_starvation, is_running
 from capsize.waiter import Waiter
 
 MIN_WAIT_S = 2 * STILL_S
@@ -70,6 +70,18 @@ def record_members(
         if not waiter.sleep(AGAIN_S, "the members to agree"):
             return
     recorder.nemesis(FINAL_MEMBERS, line)
+
+
+def record_refused_members(active: ActiveFaults, recorder: Recorder) -> None:
+    """Record the removed nodes that the system refused to take back; `checker/cluster/readmission.py` checks them."""
+    refused = active.notes(MembershipNotes).refused
+    if not refused:
+        return
+    leader, _ = active.admin.leader()
+    down = [name for name in active.names if name not in refused and not is_running(active.node(name))]
+    for name, answer in refused.items():
+        value = {"node": name, "leader": leader, "error": answer, "tried_s": active.admin.timeout_s, "down": down}
+        recorder.nemesis("member-refused", value)
 
 
 def _applied(active: ActiveFaults) -> dict[str, int]:

@@ -8,7 +8,7 @@ from unittest.mock import Mock
 
 from capsize.history.cluster.timeline import Timeline
 from capsize.run.clients.answer import Answer
-from capsize.run.scenarios.every_node import MAX_QUERIES, look_at_every_node
+from capsize.run.experiments.every_node import MAX_QUERIES, look_at_every_node
 from capsize.run.scenarios.manual_nemesis import NotLanded
 from capsize.workloads.register import Registers
 

@@ -16,10 +16,10 @@ from capsize.history.cluster.scenarios import EVERY_NODE
 from capsize.history.cluster.timeline import SCENARIO
 from capsize.history.operation import Value, thaw
 from capsize.history.recorder import Recorder
+from capsize.run.experiments.idle_steps import Steps
 from capsize.run.plan.planner import RunPlan
 from capsize.run.survival.commands import Commands
 from capsize.run.survival.observer import Observer, unused_keys
-from capsize.run.survival.steps import Steps
 from capsize.waiter import Waiter
 from capsize.workloads.framework.spec_workload import SpecWorkload
 

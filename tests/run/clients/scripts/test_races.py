@@ -17,8 +17,8 @@ from capsize.history.cluster.script_lines import scripted_objects
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.operation import Reply
 from capsize.history.recorder import Recorder
-from capsize.run.scripts.deck import Deck
-from capsize.run.scripts.races import collide
+from capsize.run.clients.scripts.deck import Deck
+from capsize.run.clients.scripts.races import collide
 from capsize.spec import Spec, command, query
 from capsize.waiter import Waiter
 from capsize.workloads.framework.spec_workload import workload_of

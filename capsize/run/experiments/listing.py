@@ -7,13 +7,13 @@ from capsize.checker.survival.stages import SurvivalStep
 from capsize.errors import AdapterError, BackendError
 from capsize.run.clients.hidden_retries import NOTE, retries_writes
 from capsize.run.cluster_run import ClusterRun
+from capsize.run.experiments.every_node import each_voter_leads
+from capsize.run.experiments.idle_steps import Steps
+from capsize.run.experiments.state import SurvivalExperiment
+from capsize.run.experiments.time_steps import TimeSteps
 from capsize.run.plan.missing_hooks import is_users_own
 from capsize.run.plan.setup import LastCheck
-from capsize.run.scenarios.every_node import each_voter_leads
 from capsize.run.scenarios.session import Session
-from capsize.run.survival.experiment import SurvivalExperiment
-from capsize.run.survival.steps import Steps
-from capsize.run.timers.steps import TimeSteps
 
 Experiment = Callable[[Session], None]
 

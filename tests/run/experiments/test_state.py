@@ -14,8 +14,8 @@ from capsize.config import RunConfig
 from capsize.errors import Declined
 from capsize.history.operation import Invocation
 from capsize.nemesis.scenario import SCENARIOS
+from capsize.run.experiments import state as module
 from capsize.run.plan.setup import Setup
-from capsize.run.survival import experiment as module
 from capsize.run.survival.observer import UNUSED_KEYS
 from capsize.workloads.framework.spec_workload import SpecWorkload
 

@@ -7,9 +7,9 @@ from random import Random
 from capsize.checker.cases.script import NEAR_DEADLINE_S, Script, Send
 from capsize.cluster.client import in_background
 from capsize.history.operation import Invocation
+from capsize.run.clients.scripts.deck import Deck
+from capsize.run.clients.scripts.player import USUAL_LATE_S, Play, Player
 from capsize.run.clients.sender import Sender
-from capsize.run.scripts.deck import Deck
-from capsize.run.scripts.player import USUAL_LATE_S, Play, Player
 from capsize.workloads.framework.spec_objects import ServerObject
 
 BATCH = 48

@@ -9,8 +9,8 @@ from capsize.history.operation import Value
 from capsize.nemesis.faults.skip_time import SkipTime
 from capsize.run.clients.worker import close_clients
 from capsize.run.cluster_run import ClusterRun
+from capsize.run.experiments.idle_steps import Steps
 from capsize.run.output.progress_listener import Phase
-from capsize.run.survival.steps import Steps
 from capsize.run.timers.deadlines import DeadlineExperiment
 from capsize.run.timers.objects import TimedObjects
 from capsize.run.timers.skip_trial import try_skip

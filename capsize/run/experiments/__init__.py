@@ -1,0 +1,1 @@
+"""What only some tests do with their idle cluster, as functions of the session."""
