@@ -116,7 +116,8 @@ def paced(step: Step, system: System, timeout_s: float) -> Step:
 
 def _must_serve_under(fault: Fault, system: System) -> bool:
     """Return whether the fault takes nodes or links away once, and the system promises service from the rest."""
-    only_waits = fault.only_waits if isinstance(fault, Composite) else type(fault).during is Fault.during
+    is_steady = type(fault).during in (Fault.during, Partition.during)  # a partition only watches for leaks
+    only_waits = fault.only_waits if isinstance(fault, Composite) else is_steady
     if not fault.impairs or not only_waits:
         return False
     if isinstance(fault, PauseDisk):
