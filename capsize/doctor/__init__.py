@@ -1,4 +1,4 @@
-"""Check an adapter on a real cluster, and list what can be tested with it."""
+"""Check an adapter on a real session, and list what can be tested with it."""
 
 from capsize.doctor.check_result import CheckResult
 from capsize.doctor.examination import CHECKS, Examination, examine

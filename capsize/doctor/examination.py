@@ -1,8 +1,9 @@
-"""Run all checks on a real cluster, in an order in which each finds the cluster healthy."""
+"""Run all checks on a real session, in an order in which each finds the cluster healthy."""
 
 import secrets
+import tempfile
 from collections.abc import Callable, Collection, Generator, Iterator, Mapping
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -13,6 +14,7 @@ from capsize.doctor import (
     groups,
     leadership,
     lifecycle,
+    links,
     optional_hooks,
     outcomes,
     recovery,
@@ -22,12 +24,12 @@ from capsize.doctor import (
 )
 from capsize.doctor.check_result import CheckResult, bad, good, note, skipped
 from capsize.doctor.coverage import Coverage, coverage
-from capsize.doctor.examined_cluster import FIXED_KEY, ExaminedCluster, with_identified_commands
 from capsize.doctor.gains import gains
 from capsize.doctor.keys import mixed_up_keys
 from capsize.doctor.reading import COMPARE, misread
 from capsize.doctor.server_failures import crash, with_crash_first
-from capsize.doctor.workload_cluster import WorkloadCluster
+from capsize.doctor.session import FIXED_KEY, DoctorSession, Settings
+from capsize.doctor.workload_session import WorkloadSession
 from capsize.errors import CapsizeError, Declined, in_words
 from capsize.run.evidence.removal import collect_logs_for_error, remove_cluster
 from capsize.run.interrupts import EndedEarly, Interrupted, Interruption, interruptible
@@ -36,7 +38,7 @@ from capsize.run.plan.requirements import refused_while_running
 from capsize.text.formatting import count
 from capsize.workloads import Workload
 
-Check = Callable[[ExaminedCluster], Iterator[CheckResult]]
+Check = Callable[[DoctorSession], Iterator[CheckResult]]
 
 CHECKS: Mapping[str, Check] = {
     "model": sequences.model,
@@ -47,7 +49,7 @@ CHECKS: Mapping[str, Check] = {
     "refused": outcomes.refused,
     "groups": groups.groups,
     "leader": leadership.leader,
-    "links": leadership.links,
+    "links": links.links,
     "cache": outcomes.cache,
     "kill": lifecycle.kill,
     "restart": lifecycle.restart,
@@ -62,7 +64,7 @@ CHECKS: Mapping[str, Check] = {
     "wipe": lifecycle.wipe,
     "logs": lifecycle.logs,
 }
-"""The checks of a running cluster, in their order."""
+"""The checks of a running session, in their order."""
 START, FRESH = "start", "fresh"
 """The first check, which always runs, and the last one, on a second cluster."""
 NAMES = (START, *CHECKS, FRESH)
@@ -125,21 +127,22 @@ def examine(
     With `make_workload`, the checks use the operations of that workload. Otherwise they read and write keys.
     """
 
-    def make_cluster(backend: Backend) -> ExaminedCluster:
+    def new_session(backend: Backend) -> DoctorSession:
+        settings = Settings(make_system, nodes, timeout_s, Path(store), logs)
         if make_workload is None:
-            return ExaminedCluster(lambda: with_identified_commands(make_system()), backend, nodes, timeout_s=timeout_s)
-        return WorkloadCluster(make_system, backend, nodes, timeout_s=timeout_s, make_workload=make_workload)
+            return DoctorSession(settings, backend)
+        return WorkloadSession(settings, backend, make_workload)
 
-    with interruptible() as interruption:
+    with interruptible() as interruption, tempfile.TemporaryDirectory(prefix="capsize-doctor-") as store:
         try:
-            return _examine(make_cluster, make_backend, nodes, only, log, logs, interruption)
+            return _examine(new_session, make_backend, nodes, only, log, logs, interruption)
         except Interrupted as interrupted:
             kept = f"; the nodes' logs are in {logs}" if logs and logs.exists() else ""
             raise EndedEarly(f"interrupted by {interrupted.by}; the cluster has been removed{kept}") from None
 
 
 def _examine(
-    make_cluster: Callable[[Backend], ExaminedCluster],
+    new_session: Callable[[Backend], DoctorSession],
     make_backend: Callable[[str], Backend],
     nodes: int,
     only: Collection[str],
@@ -154,136 +157,135 @@ def _examine(
         log(result)
 
     @contextmanager
-    def new_hosts(label: str) -> Generator[Backend]:
-        backend = make_backend(label)
+    def on_new_hosts(label: str, check: str) -> Generator[DoctorSession]:
+        backend, session = make_backend(label), None
         try:
-            yield backend
+            with announced(f"{check}: making {count(nodes, 'node')}", word="waiting"):
+                session = new_session(backend)
+            yield session
         finally:
             with interruption.postponed(), announced("removing the nodes", after_s=LONG_S, word="waiting"):
+                if session is not None:
+                    session.close()
                 for problem in remove_cluster(backend):
                     report(note("clean-up", problem))
 
     raise_file_limit()
     label = f"doctor-{secrets.token_hex(3)}"
     wanted = [name for name in NAMES[1:] if not only or name in only]
-    with new_hosts(label) as backend, ExitStack() as stack:
-        with announced(f"{START}: making {count(nodes, 'node')}", word="waiting"):
-            cluster = make_cluster(backend)
-        stack.enter_context(_logs_kept_if_interrupted(cluster, logs, interruption))
+    with (
+        on_new_hosts(label, START) as session,
+        _logs_kept_if_interrupted(session, logs, interruption),
+    ):
+        backend = session.cluster.backend
         try:
             with announced(f"{START}: until the cluster accepts a request", word="waiting"):
-                cluster.bring_up()
+                session.open()
         except CapsizeError as error:
             why = str(error)
             if why.startswith("--workload: "):  # a Maelstrom program that is no key-value store
                 why = f"{why.removeprefix('--workload: ')}. Name a workload that it has with --workload"
-            why += collect_logs_for_error(cluster, logs) if logs else ""
-            report(with_crash_first(cluster, bad(START, why)))
+            report(with_crash_first(session.cluster, bad(START, why)))
             return examination
-        accepted = "a client" if cluster.lacks("write") else "a request"
+        accepted = "a client" if session.cannot("write") else "a request"
         report(good(START, f"{nodes} nodes on {backend.name} accepted {accepted}"))
         for name in tuple(wanted):
-            if operation := _lacking_operation(cluster, name):
+            if operation := _lacking_operation(session, name):
                 report(skipped(name, f"needs {operation}, which `lacks` names; name your workload with --workload"))
                 wanted.remove(name)
-        refused = refused_while_running(cluster)
-        examination.coverage = coverage(cluster.system, backend, refused)
-        statuses = filter(None, cluster.statuses().values())
-        examination.gains = gains(cluster.system, backend.capabilities() - refused.keys(), statuses)
-        if cluster.has_unknown_answers():  # every other check would wait for them in vain
-            _run_checks(cluster, [replies.CHECK], report)
+        refused = refused_while_running(session.cluster)
+        examination.coverage = coverage(session.adapter, backend, refused)
+        statuses = filter(None, session.statuses().values())
+        examination.gains = gains(session.adapter, backend.capabilities() - refused.keys(), statuses)
+        if replies.has_unknown_answers(session):  # every other check would wait for them in vain
+            _run_checks(session, [replies.CHECK], report)
             if not examination.healthy:
                 return examination
             wanted = [name for name in wanted if name != replies.CHECK]
-        compare = COMPARE - (set(OPTIONAL) - cluster.system.capabilities())
-        if compare & set(wanted) and (mistake := _misread(cluster)):
+        compare = COMPARE - (set(OPTIONAL) - session.adapter.capabilities())
+        if compare & set(wanted) and (mistake := _misread(session)):
             report(bad("answers", mistake))
             for name in wanted:
                 if name in compare and name != "answers":
                     report(skipped(name, "compares values, which your client does not return (see answers)"))
             wanted = [name for name in wanted if name not in compare]
-        fit = _run_checks(cluster, [name for name in wanted if name != FRESH], report)
+        fit = _run_checks(session, [name for name in wanted if name != FRESH], report)
         if problem := backend.address_problem():
             report(bad("addresses", problem))
         elif backend.relayed:
             report(note("addresses", RELAYED))
         if fit and FRESH in wanted:
             try:
-                cluster.store(FIXED_KEY, cluster.number())
+                session.store(FIXED_KEY, session.number())
             except CapsizeError as error:
                 report(skipped(FRESH, str(error)))
                 wanted.remove(FRESH)
-        if logs and not examination.healthy and (kept := collect_logs_for_error(cluster, logs)):
+        if logs and not examination.healthy and (kept := collect_logs_for_error(session.cluster, logs)):
             report(note("logs", f"there are problems{kept}"))
         if not fit:
             return examination
     if FRESH in wanted:
-        with new_hosts(f"{label}-2") as backend:  # a second cluster must have no data of the first
-            try:
+        try:
+            with on_new_hosts(f"{label}-2", FRESH) as second:
                 with announced(f"{FRESH}: a second cluster, which must be empty", word="waiting"):
-                    second = make_cluster(backend)
-                    second.bring_up()
-                if isinstance(cluster, WorkloadCluster) and isinstance(second, WorkloadCluster):
-                    second.effects = cluster.effects
+                    second.open()
+                if isinstance(session, WorkloadSession) and isinstance(second, WorkloadSession):
+                    second.effects = session.effects
                 for result in lifecycle.left_over(second):
                     report(result)
-            except Exception as error:  # the adapter may raise anything
-                report(bad(FRESH, f"a second cluster did not come up: {in_words(error)}"))
+        except Exception as error:  # the adapter may raise anything
+            report(bad(FRESH, f"a second cluster did not come up: {in_words(error)}"))
     return examination
 
 
 @contextmanager
-def _logs_kept_if_interrupted(
-    cluster: ExaminedCluster, logs: Path | None, interruption: Interruption
-) -> Generator[None]:
+def _logs_kept_if_interrupted(session: DoctorSession, logs: Path | None, interruption: Interruption) -> Generator[None]:
     """A user who ends a check that hangs wants to see why it did."""
     try:
         yield
     except Interrupted:
         if logs:
             with interruption.postponed():
-                collect_logs_for_error(cluster, logs)
+                collect_logs_for_error(session.cluster, logs)
         raise
 
 
-def _lacking_operation(cluster: ExaminedCluster, check: str) -> str | None:
+def _lacking_operation(session: DoctorSession, check: str) -> str | None:
     """Return the operation that a check needs, but the clients do not have."""
-    if cluster.lacks("write") and check not in NEED_NO_WRITES:
+    if session.cannot("write") and check not in NEED_NO_WRITES:
         return "write"
-    return "read" if cluster.lacks("read") and check in COMPARE else None
+    return "read" if session.cannot("read") and check in COMPARE else None
 
 
-def _misread(cluster: ExaminedCluster) -> str:
+def _misread(session: DoctorSession) -> str:
     try:
-        return misread(cluster) or mixed_up_keys(cluster)
+        return misread(session) or mixed_up_keys(session)
     except Exception:  # no answer: the checks themselves report it
         return ""
 
 
-def _run_checks(cluster: ExaminedCluster, names: list[str], report: Callable[[CheckResult], None]) -> bool:
+def _run_checks(session: DoctorSession, names: list[str], report: Callable[[CheckResult], None]) -> bool:
     """Run the checks `names`; return False if the cluster is unfit for more."""
     for number, name in enumerate(names):
-        cluster.ask_forgets()
-        if cluster.why_forgets and name in NEED_KEPT_STATE:
-            report(skipped(name, f"restarts nodes, but {cluster.why_forgets}"))
-            continue
         verdicts: list[str] = []
-        check = (routing.CHECKS if cluster.system.client_routes else CHECKS).get(name, CHECKS[name])
+        check = (routing.CHECKS if session.adapter.client_routes else CHECKS).get(name, CHECKS[name])
         does = (check.__doc__ or "").partition("\n")[0].rstrip(".")
         try:
-            with announced(f"{name}: {does}", after_s=LONG_S, word="waiting"):
-                for result in _unless_crashed(cluster, name, check) if name in STOP_NO_NODE else check(cluster):
+            with announced(f"{name}: {does}", after_s=LONG_S, word="waiting"), session.checking():
+                if session.why_forgets and name in NEED_KEPT_STATE:
+                    raise Declined(f"restarts nodes, but {session.why_forgets}")
+                for result in _unless_crashed(session, name, check) if name in STOP_NO_NODE else check(session):
                     verdicts.append(result.verdict)
-                    report(with_crash_first(cluster, result))
+                    report(with_crash_first(session.cluster, result))
         except Declined as reason:
             report(skipped(name, str(reason)))
         except Exception as error:  # the adapter may raise anything; the other checks go on
             why = error if isinstance(error, CapsizeError) else in_words(error)
-            report(with_crash_first(cluster, bad(name, f"the check broke: {why}")))
+            report(with_crash_first(session.cluster, bad(name, f"the check broke: {why}")))
             verdicts.append("bad")
-            if not cluster.is_gone:
-                _revive(cluster)
-        if cluster.is_gone:
+            if not session.is_gone:
+                _revive(session)
+        if session.is_gone:
             for later in names[number + 1 :]:
                 report(skipped(later, f"the cluster did not come up again after the check {name}"))
             return False
@@ -292,22 +294,22 @@ def _run_checks(cluster: ExaminedCluster, names: list[str], report: Callable[[Ch
     return True
 
 
-def _unless_crashed(cluster: ExaminedCluster, name: str, check: Check) -> list[CheckResult]:
+def _unless_crashed(session: DoctorSession, name: str, check: Check) -> list[CheckResult]:
     """Return the results of a check, or instead the server's crash, which would make them misleading."""
     try:
-        results = list(check(cluster))
+        results = list(check(session))
     except Exception:  # the adapter may raise anything
-        if crash(cluster) is None:
+        if crash(session.cluster) is None:
             raise
         results = []
-    if (problem := crash(cluster)) is None:
+    if (problem := crash(session.cluster)) is None:
         return results
-    _revive(cluster)
+    _revive(session)
     return [bad(name, f"{problem}. No fault was injected; fix the server, and run the doctor again")]
 
 
-def _revive(cluster: ExaminedCluster) -> None:
+def _revive(session: DoctorSession) -> None:
     """Try to restart all nodes. If that fails, the cluster `is_gone`."""
     with suppress(Exception):  # the check that broke is reported
-        cluster.heal()
-        cluster.restart_all()
+        session.cluster.heal()
+        session.restart_all()

@@ -7,11 +7,10 @@ import difflib
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 
-from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.node import Node
 from capsize.cluster.system import GroupStatus
 from capsize.doctor.check_result import CheckResult, bad, good, note
-from capsize.doctor.examined_cluster import ExaminedCluster, paused
+from capsize.doctor.session import DoctorSession
 from capsize.errors import AdapterError
 from capsize.text.formatting import count
 from capsize.text.joining import joined
@@ -23,29 +22,29 @@ REPORTED_S = 5.0
 """How long a status may take to show new entries."""
 
 
-def groups(cluster: ExaminedCluster) -> Iterator[CheckResult]:
+def groups(session: DoctorSession) -> Iterator[CheckResult]:
     """Write to a few groups, each while the nodes that it can spare are paused. Yields nothing with one group."""
-    if not cluster.groups.are_named:
+    if not session.cluster.groups.are_named:
         return
-    cluster.statuses()
-    names = cluster.groups.names
+    session.statuses()
+    names = session.cluster.groups.names
     found = f"status() names {count(len(names), 'group')}"
-    if problem := unknown_needs(_replicas(cluster), names):
+    if problem := unknown_needs(_replicas(session), names):
         yield bad("groups", problem)
         return
-    if "group_of" not in cluster.system.capabilities():
+    if "group_of" not in session.adapter.capabilities():
         yield note("groups", f"{found}; without group_of, service is demanded only while all have a quorum")
         return
     verified: list[str] = []
     counted: list[str] = []
-    for group, key in list(_keys_by_group(cluster).items())[:MAX_GROUPS]:
-        cluster.write(key, cluster.number())
-        spare = _spare_nodes(cluster, group)
-        if group not in cluster.groups.names:
+    for group, key in list(_keys_by_group(session).items())[:MAX_GROUPS]:
+        session.write(key)
+        spare = _spare_nodes(session, group)
+        if group not in session.cluster.groups.names:
             yield bad("groups", f"group_of puts {key} into the group {group}, which no node's status names")
             return
         if not spare:
-            grown = _groups_that_grow(cluster, key, group)
+            grown = _groups_that_grow(session, key, group)
             if group in grown:
                 counted.append(group)
             elif grown:
@@ -53,8 +52,8 @@ def groups(cluster: ExaminedCluster) -> Iterator[CheckResult]:
                 yield bad("groups", f"{problem}: correct group_of")
                 return
             continue
-        voters = f"{group} on {joined(cluster.groups.voters(group))}"
-        if not _is_written_without(cluster, key, spare):
+        voters = f"{group} on {joined(session.cluster.groups.voters(group))}"
+        if not _is_written_without(session, key, spare):
             still = joined([node.name for node in spare])
             yield bad(
                 "groups",
@@ -86,25 +85,25 @@ def unknown_needs(replicas: Sequence[Mapping[str, GroupStatus]], names: Sequence
     return None
 
 
-def _replicas(cluster: ExaminedCluster) -> list[Mapping[str, GroupStatus]]:
-    return [poll.status.groups or {} for poll in cluster.polls().values() if poll is not None]
+def _replicas(session: DoctorSession) -> list[Mapping[str, GroupStatus]]:
+    return [poll.status.groups or {} for poll in session.cluster.polls().values() if poll is not None]
 
 
-def _groups_that_grow(cluster: ExaminedCluster, key: str, expected: str) -> list[str]:
+def _groups_that_grow(session: DoctorSession, key: str, expected: str) -> list[str]:
     """Write to a key, and return the groups whose logs grew by as many entries; none if `expected` has no index."""
-    before = _log_ends(cluster)
+    before = _log_ends(session)
     if expected not in before:
         return []
     for _ in range(WRITES):
-        cluster.write(key, cluster.number())
-    if wait_until(lambda: _log_ends(cluster).get(expected, 0) >= before[expected] + WRITES, REPORTED_S, 0.2):
+        session.write(key)
+    if session.until(lambda: _log_ends(session).get(expected, 0) >= before[expected] + WRITES, REPORTED_S):
         return [expected]
-    return [name for name, end in _log_ends(cluster).items() if end >= before.get(name, end) + WRITES]
+    return [name for name, end in _log_ends(session).items() if end >= before.get(name, end) + WRITES]
 
 
-def _log_ends(cluster: ExaminedCluster) -> dict[str, int]:
+def _log_ends(session: DoctorSession) -> dict[str, int]:
     ends: dict[str, int] = {}
-    for of_node in _replicas(cluster):
+    for of_node in _replicas(session):
         for name, status in of_node.items():
             for index in (status.commit_index, status.applied_index):
                 if index is not None:
@@ -112,39 +111,38 @@ def _log_ends(cluster: ExaminedCluster) -> dict[str, int]:
     return ends
 
 
-def _keys_by_group(cluster: ExaminedCluster) -> dict[str, str]:
-    keys = (cluster.key() for _ in range(KEYS))
+def _keys_by_group(session: DoctorSession) -> dict[str, str]:
+    keys = (session.key() for _ in range(KEYS))
     return {
         group: key
         for key in keys
-        if (group := cluster.system.group_of(cluster.client_nodes[0], cluster.object_key(key)))
+        if (group := session.adapter.group_of(session.serving_nodes[0], session.object_key(key)))
     }
 
 
-def _spare_nodes(cluster: ExaminedCluster, group: str) -> list[Node]:
+def _spare_nodes(session: DoctorSession, group: str) -> list[Node]:
     """Return the voters of other groups, and a minority of its own; none if no other group has further nodes."""
-    replicas = _replicas(cluster)
+    replicas = _replicas(session)
     needs = {group}
-    for _ in cluster.groups.names:  # a needed group may need further ones
+    for _ in session.cluster.groups.names:  # a needed group may need further ones
         needs |= {other for of_node in replicas for name in needs & of_node.keys() for other in of_node[name].needs}
-    needed = {node for name in needs - {group} for node in cluster.groups.voters(name)}
-    voters = cluster.groups.voters(group)
-    spare = set[str]().union(*cluster.groups.voter_sets()) - needed - set(voters)
+    needed = {node for name in needs - {group} for node in session.cluster.groups.voters(name)}
+    voters = session.cluster.groups.voters(group)
+    spare = set[str]().union(*session.cluster.groups.voter_sets()) - needed - set(voters)
     if not spare:
         return []
-    with cluster.examining(group):
-        leader, _ = cluster.leader()
-    followers = [name for name in voters if name not in needed and cluster.node(name) is not leader]
+    leader, _ = session.cluster.leader(group=group)
+    followers = [name for name in voters if name not in needed and session.node(name) is not leader]
     spare.update(followers[: (len(voters) - 1) // 2])
-    if all(node.name in spare for node in cluster.client_nodes):
+    if all(node.name in spare for node in session.serving_nodes):
         return []
-    return [node for node in cluster.nodes if node.name in spare]
+    return [node for node in session.nodes if node.name in spare]
 
 
-def _is_written_without(cluster: ExaminedCluster, key: str, spare: Sequence[Node]) -> bool:
-    others = tuple(node for node in cluster.nodes if node not in spare)
-    within_s = max(MIN_WAIT_S, ELECTIONS * cluster.system.election_s)
-    with suppress(AdapterError), paused(spare):
-        cluster.write(key, cluster.number(), among=others, within_s=within_s)
+def _is_written_without(session: DoctorSession, key: str, spare: Sequence[Node]) -> bool:
+    others = tuple(node for node in session.nodes if node not in spare)
+    within_s = max(MIN_WAIT_S, ELECTIONS * session.adapter.election_s)
+    with suppress(AdapterError), session.nemesis("pause-process", on=spare):
+        session.write(key, among=others, within_s=within_s)
         return True
     return False

@@ -1,28 +1,27 @@
 """Checks of processes and their data: kill, restart, wipe, logs, and that a new cluster is empty."""
 
 import tempfile
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
 from capsize.cluster.loading.declarative import DescribedSystem
 from capsize.doctor.check_result import CheckResult, bad, good, note
-from capsize.doctor.examined_cluster import FIXED_KEY, ExaminedCluster
 from capsize.doctor.outcomes import send_to_dead
+from capsize.doctor.session import FIXED_KEY, DoctorSession
 from capsize.doctor.survivors import survivors
-from capsize.doctor.workload_cluster import WorkloadCluster
+from capsize.doctor.workload_session import WorkloadSession
 from capsize.errors import AdapterError
 from capsize.trace.election_log import read_log
 
 SETTLED_S = 6.0
 
 
-def left_over(cluster: ExaminedCluster) -> Iterator[CheckResult]:
+def left_over(session: DoctorSession) -> Iterator[CheckResult]:
     """Check that a new cluster has no data of an earlier one."""
-    if isinstance(cluster, WorkloadCluster):
-        yield from _left_over_effects(cluster)
+    if isinstance(session, WorkloadSession):
+        yield from _left_over_effects(session)
         return
-    answers = {node.name: cluster.read(node, FIXED_KEY) for node in cluster.client_nodes}
+    answers = {node.name: session.read(node, FIXED_KEY) for node in session.serving_nodes}
     there = {name: value for name, value in answers.items() if value not in (None, ())}
     if there:
         name, value = next(iter(there.items()))
@@ -32,24 +31,24 @@ def left_over(cluster: ExaminedCluster) -> Iterator[CheckResult]:
         )
     else:
         yield good("left-over", "a new cluster is empty")
-    cluster.write(FIXED_KEY, cluster.number())
+    session.write(FIXED_KEY)
 
 
-def _left_over_effects(cluster: WorkloadCluster) -> Iterator[CheckResult]:
+def _left_over_effects(session: WorkloadSession) -> Iterator[CheckResult]:
     """Only the second cluster can be checked: capsize does not know what an empty one answers."""
-    if not cluster.effects.get(FIXED_KEY):
+    if not session.effects.get(FIXED_KEY):
         return
-    if there := [name for name, held in cluster.holds(FIXED_KEY, None).items() if held]:
+    if there := [name for name, held in session.holds(FIXED_KEY, None).items() if held]:
         yield bad("left-over", f"on a new cluster, {there[0]} answers with the data of an earlier one")
     else:
         yield good("left-over", "a new cluster is empty")
 
 
-def kill(cluster: ExaminedCluster) -> Iterator[CheckResult]:
+def kill(session: DoctorSession) -> Iterator[CheckResult]:
     """Check that SIGKILL to the process which `command` started ends the whole server."""
-    request = cluster.writing(cluster.key(), 1) if cluster.lacks("read") else cluster.reading(FIXED_KEY)
-    still = cluster.kill_all()
-    serving = [node.name for node in cluster.client_nodes if send_to_dead(cluster, node, request).outcome == "ok"]
+    request = session.writing(session.key(), 1) if session.cannot("read") else session.reading(FIXED_KEY)
+    still = session.cluster.kill_all()
+    serving = [node.name for node in session.serving_nodes if send_to_dead(session, node, request).outcome == "ok"]
     if still:
         yield bad("kill", f"the process of {', '.join(still)} is still there 5 s after SIGKILL")
     elif serving:
@@ -59,7 +58,7 @@ def kill(cluster: ExaminedCluster) -> Iterator[CheckResult]:
             "itself, not hand it to a service manager or to Docker",
         )
     else:
-        outlived = {node.name: found for node in cluster.nodes if (found := survivors(node))[0]}
+        outlived = {node.name: found for node in session.nodes if (found := survivors(node, session.waiter))[0]}
         name, (process, holds_data) = max(outlived.items(), key=lambda item: item[1][1], default=("", ("", False)))
         words = f"on {', '.join(outlived)} a process survives SIGKILL ({name}: {process})"
         if holds_data:
@@ -69,28 +68,28 @@ def kill(cluster: ExaminedCluster) -> Iterator[CheckResult]:
             yield note("kill", f"{words}; it has no data file open: is it a helper, or the server?")
         else:
             yield good("kill", "SIGKILL ends the server")
-        cluster.restart_all()
+        session.restart_all()
 
 
-def restart(cluster: ExaminedCluster) -> Iterator[CheckResult]:
+def restart(session: DoctorSession) -> Iterator[CheckResult]:
     """Check that acknowledged writes survive a kill and restart of all nodes, and that the processes are new."""
-    key, value = cluster.key(), cluster.number()
-    cluster.store(key, value)
-    if cluster.workload:  # a server may lose a queue that is killed while it is created; runs check that
-        time.sleep(SETTLED_S)
-    before = {node.name: node.process().pid for node in cluster.nodes}
-    cluster.kill_all()
-    cluster.restart_all()
-    after = {node.name: node.process().pid for node in cluster.nodes}
+    key, value = session.key(), session.number()
+    session.store(key, value)
+    if session.structure:  # a server may lose a queue that is killed while it is created; runs check that
+        session.sleep(SETTLED_S)
+    before = {node.name: node.process().pid for node in session.nodes}
+    session.cluster.kill_all()
+    session.restart_all()
+    after = {node.name: node.process().pid for node in session.nodes}
     same = [name for name, pid in before.items() if after[name] == pid]
-    lost = [name for name, held in cluster.holds(key, value).items() if not held]
+    lost = [name for name, held in session.holds(key, value).items() if not held]
     if same:
         yield bad("restart", f"{', '.join(same)} still has the same process after a kill and restart")
     elif lost:
         words = f"an acknowledged write is gone on {', '.join(lost)} after a kill and restart of all nodes: "
-        if in_memory := cluster.system.unfair.get("restarts"):
+        if in_memory := session.adapter.unfair.get("restarts"):
             yield note("restart", f"{words}{in_memory}")
-        elif why := _why_lost(cluster):
+        elif why := _why_lost(session):
             yield bad("restart", words + why)
         else:
             own = "the adapter did not touch the data directory, so this may be the server's own bug"
@@ -99,15 +98,15 @@ def restart(cluster: ExaminedCluster) -> Iterator[CheckResult]:
         yield good("restart", "data survives a restart of all nodes")
 
 
-def _why_lost(cluster: ExaminedCluster) -> str:
+def _why_lost(session: DoctorSession) -> str:
     """Return what the adapter does wrong with the data on a restart; "" if nothing."""
-    cluster.write(cluster.key(), cluster.number())
-    cluster.kill_all()
-    paths = {node: f"{node.data_dir}/capsize-doctor" for node in cluster.nodes}
-    held = [node.name for node in cluster.nodes if node.run(["ls", "-A", node.data_dir]).out.strip()]
+    session.write()
+    session.cluster.kill_all()
+    paths = {node: f"{node.data_dir}/capsize-doctor" for node in session.nodes}
+    held = [node.name for node in session.nodes if node.run(["ls", "-A", node.data_dir]).out.strip()]
     for node, path in paths.items():
         node.upload(b"", path)
-    cluster.restart_all()
+    session.restart_all()
     kept = [node.name for node, path in paths.items() if not node.run(["ls", path]).code]
     for node, path in paths.items():
         node.run(["rm", "-f", path])
@@ -116,19 +115,19 @@ def _why_lost(cluster: ExaminedCluster) -> str:
     return "" if kept else "command() must not empty node.data_dir"
 
 
-def wipe(cluster: ExaminedCluster) -> Iterator[CheckResult]:
+def wipe(session: DoctorSession) -> Iterator[CheckResult]:
     """Check that no data is left after every data directory was emptied."""
-    key, value = cluster.key(), cluster.number()
-    cluster.store(key, value)
+    key, value = session.key(), session.number()
+    session.store(key, value)
     try:
-        cluster.wipe_all()
+        session.wipe_all()
     except AdapterError as error:
         advice = "a step that forms the cluster belongs in `setup` or set_up_cluster(), which capsize repeats then"
         yield bad("wipe", f"the cluster did not come up after every data directory was emptied: {error}; {advice}")
         return
-    kept = [name for name, held in cluster.holds(key, value).items() if held]
+    kept = [name for name, held in session.holds(key, value).items() if held]
     if kept:
-        contained = isinstance(cluster.system, DescribedSystem) and cluster.system.description.get("containers")
+        contained = isinstance(session.adapter, DescribedSystem) and session.adapter.description.get("containers")
         location = "a volume of the container" if contained else "node.data_dir"
         yield bad(
             "wipe",
@@ -139,23 +138,23 @@ def wipe(cluster: ExaminedCluster) -> Iterator[CheckResult]:
         yield good("wipe", "a wiped cluster is empty")
 
 
-def logs(cluster: ExaminedCluster) -> Iterator[CheckResult]:
+def logs(session: DoctorSession) -> Iterator[CheckResult]:
     """Check that every node's log is collected and is not empty."""
     with tempfile.TemporaryDirectory(prefix="capsize-doctor-") as folder:
-        problems = cluster.collect(Path(folder))
-        files = {node.name: Path(folder) / node.name / cluster.command(node).log for node in cluster.nodes}
+        problems = session.cluster.collect(Path(folder))
+        files = {node.name: Path(folder) / node.name / session.cluster.command(node).log for node in session.nodes}
         sizes = {name: log.stat().st_size if log.is_file() else 0 for name, log in files.items()}
         empty = [name for name, size in sizes.items() if not size]
-        election_log = cluster.system.election_log
-        election_logs = [Path(folder) / node.name / election_log for node in cluster.nodes]
+        election_log = session.adapter.election_log
+        election_logs = [Path(folder) / node.name / election_log for node in session.nodes]
         unread = election_log and not any(map(_has_elections, election_logs))
         missing = [
             f"{node.name}/{name}"
-            for node in cluster.nodes
-            for name in cluster.system.traces(node)
+            for node in session.nodes
+            for name in session.adapter.traces(node)
             if not (Path(folder) / node.name / name).is_file()
         ]
-    cluster.restart_all()
+    session.restart_all()
     if unread:
         yield note(
             "logs",
@@ -166,7 +165,7 @@ def logs(cluster: ExaminedCluster) -> Iterator[CheckResult]:
         yield bad("logs", "; ".join(problems))
     elif missing:
         yield bad("logs", f"traces() names {', '.join(missing)}, which is not in node.log_dir")
-    elif empty and any(cluster.system.traces(node) for node in cluster.nodes):
+    elif empty and any(session.adapter.traces(node) for node in session.nodes):
         yield note("logs", f"{', '.join(empty)} printed nothing; event traces are collected")
     elif empty:
         yield bad(
@@ -176,7 +175,7 @@ def logs(cluster: ExaminedCluster) -> Iterator[CheckResult]:
         )
     else:
         yield good("logs", f"logs are collected ({sum(sizes.values()):,} bytes)")
-        if cluster.system.traces(cluster.nodes[0]):
+        if session.adapter.traces(session.nodes[0]):
             yield good("logs", "event traces are collected: evidence level L3")
 
 

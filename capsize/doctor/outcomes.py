@@ -1,6 +1,5 @@
 """Checks of the client: it returns values unchanged, and reports the right outcome of every operation."""
 
-import time
 from collections.abc import Iterator
 from functools import partial
 
@@ -8,7 +7,7 @@ from capsize.cluster.client import GRACE_S
 from capsize.cluster.loading.declarative import DescribedSystem
 from capsize.cluster.node import Node
 from capsize.doctor.check_result import CheckResult, bad, good, note, skipped
-from capsize.doctor.examined_cluster import OBJECTS, TRIES, ExaminedCluster, tried
+from capsize.doctor.session import STRUCTURES, TRIES, DoctorSession, tried
 from capsize.errors import AdapterError, Declined, DefiniteError, in_words
 from capsize.history.operation import Invocation, Value
 from capsize.run.clients.answer import Answer
@@ -20,19 +19,19 @@ TEXT_S = 5.0
 """How long to try a text. A client may hold only numbers, and numbers have worked by then."""
 
 
-def answers(cluster: ExaminedCluster) -> Iterator[CheckResult]:
+def answers(session: DoctorSession) -> Iterator[CheckResult]:
     """Check that values are read as they were written, and find out which operations the system has."""
-    if cluster.workload:
-        yield from _own_answers(cluster)
-    if not cluster.is_map:  # `model` checks the answers to a workload
+    if session.structure:
+        yield from _own_answers(session)
+    if not session.is_map:  # `model` checks the answers to a workload
         return
-    node, known, odd = cluster.write(cluster.key(), cluster.number()), ["read", "write"], False
-    values: tuple[Value, ...] = (cluster.number(), f"word-{cluster.number()}")
+    node, known, odd = session.write(), ["read", "write"], False
+    values: tuple[Value, ...] = (session.number(), f"word-{session.number()}")
     for value in values:
-        key = cluster.key()
+        key = session.key()
         try:
-            cluster.write(key, value, within_s=TEXT_S if isinstance(value, str) else 20.0)
-            answer = cluster.read(node, key, within_s=TEXT_S if isinstance(value, str) else 20.0)
+            session.write(key, value, within_s=TEXT_S if isinstance(value, str) else 20.0)
+            answer = session.read(node, key, within_s=TEXT_S if isinstance(value, str) else 20.0)
         except AdapterError as error:
             if not isinstance(value, str):
                 raise
@@ -41,24 +40,24 @@ def answers(cluster: ExaminedCluster) -> Iterator[CheckResult]:
         if answer != value or type(answer) is not type(value):
             odd = True
             yield bad("answers", f"wrote {value!r}, read {answer!r}: values must come back unchanged")
-    absent = cluster.read(node, cluster.key())
+    absent = session.read(node, session.key())
     if absent is not None:
         odd = True
         yield bad("answers", f"a key that was never written returns {absent!r}; expected None")
     others: dict[str, Value] = {"cas": (1, 2), "put": 1, "get": None, "delete": None, "append": 1, "incr": 1}
     for f, argument in others.items():
         try:
-            op = Invocation(f, cluster.key(), argument)
-            if f == "cas" and f not in cluster.system.lacks:
-                tried(partial(_ask_a_serving_node, cluster, op))
+            op = Invocation(f, session.key(), argument)
+            if f == "cas" and f not in session.adapter.lacks:
+                tried(partial(_ask_a_serving_node, session, op))
             else:
-                cluster.ask(node, op)
+                session.ask(node, op)
             known.append(f)
         except Exception as error:  # the system may not have the operation
             if not isinstance(error, DefiniteError):
-                yield note("answers", f"{f} raised {in_words(error)}; for an unknown operation, {_fail(cluster)}")
+                yield note("answers", f"{f} raised {in_words(error)}; for an unknown operation, {_fail(session)}")
     if "cas" in known:
-        held, failed, stored = tried(lambda: _cas_twice(cluster))
+        held, failed, stored = tried(lambda: _cas_twice(session))
         if held is not True or failed is not False or not stored:
             odd = True
             yield bad(
@@ -66,8 +65,8 @@ def answers(cluster: ExaminedCluster) -> Iterator[CheckResult]:
                 f"cas returned {held!r} if the old value matches and {failed!r} if not; expected True and False",
             )
         else:
-            yield from _cas_of_an_absent_key(cluster)
-    lacks = cluster.system.lacks
+            yield from _cas_of_an_absent_key(session)
+    lacks = session.adapter.lacks
     if "cas" not in known and "cas" not in lacks:
         odd = True
         yield bad(
@@ -82,23 +81,23 @@ def answers(cluster: ExaminedCluster) -> Iterator[CheckResult]:
         yield good("answers", f"values come back unchanged; operations: {', '.join(known)}{more}")
 
 
-def _ask_a_serving_node(cluster: ExaminedCluster, op: Invocation) -> Value:
-    return cluster.ask(cluster.write(cluster.key(), cluster.number()), op).result
+def _ask_a_serving_node(session: DoctorSession, op: Invocation) -> Value:
+    return session.ask(session.write(), op).result
 
 
-def _cas_twice(cluster: ExaminedCluster) -> tuple[Value, Value, bool]:
+def _cas_twice(session: DoctorSession) -> tuple[Value, Value, bool]:
     """Return the results of a cas that matches and of one that does not, and whether the first one's value stays."""
-    key, old, new = cluster.key(), cluster.number(), cluster.number()
-    node = cluster.write(key, old)
-    held = cluster.ask(node, Invocation("cas", key, (old, new))).result
-    failed = cluster.ask(node, Invocation("cas", key, (old, cluster.number()))).result
-    return held, failed, cluster.read(node, key) == new
+    key, old, new = session.key(), session.number(), session.number()
+    node = session.write(key, old)
+    held = session.ask(node, Invocation("cas", key, (old, new))).result
+    failed = session.ask(node, Invocation("cas", key, (old, session.number()))).result
+    return held, failed, session.read(node, key) == new
 
 
-def _cas_of_an_absent_key(cluster: ExaminedCluster) -> Iterator[CheckResult]:
+def _cas_of_an_absent_key(session: DoctorSession) -> Iterator[CheckResult]:
     """Yield a note if cas cannot create a key. The workload register works without that."""
     try:
-        created = tried(lambda: _ask_a_serving_node(cluster, Invocation("cas", cluster.key(), (None, 1))))
+        created = tried(lambda: _ask_a_serving_node(session, Invocation("cas", session.key(), (None, 1))))
     except Exception as error:  # a client may raise anything
         problem = f"raised {in_words(error)}"
     else:
@@ -112,50 +111,50 @@ def _cas_of_an_absent_key(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     )
 
 
-def _own_answers(cluster: ExaminedCluster) -> Iterator[CheckResult]:
-    key, value = cluster.key(), cluster.number()
-    before = cluster.read(cluster.client_nodes[0], key)
-    cluster.write(key, value)
-    write, read = OBJECTS[cluster.workload]
+def _own_answers(session: DoctorSession) -> Iterator[CheckResult]:
+    key, value = session.key(), session.number()
+    before = session.read(session.serving_nodes[0], key)
+    session.write(key, value)
+    write, read = STRUCTURES[session.structure]
     if before not in (None, ()):
-        yield bad("answers", f"{read} on an unused {cluster.workload} returns {before!r}; expected None")
-    elif not all(cluster.holds(key, value).values()):
+        yield bad("answers", f"{read} on an unused {session.structure} returns {before!r}; expected None")
+    elif not all(session.holds(key, value).values()):
         yield bad("answers", f"{read} does not return {value!r} after {write}")
     else:
-        yield good("answers", f"values come back unchanged; examined as a {cluster.workload}: {write}, {read}")
+        yield good("answers", f"values come back unchanged; examined as a {session.structure}: {write}, {read}")
 
 
-def _fail(cluster: ExaminedCluster) -> str:
+def _fail(session: DoctorSession) -> str:
     """Return how the author of this client says that an operation certainly did nothing."""
-    return 'answer "fail"' if isinstance(cluster.system, DescribedSystem) else "raise DefiniteError"
+    return 'answer "fail"' if isinstance(session.adapter, DescribedSystem) else "raise DefiniteError"
 
 
-def info_advice(cluster: ExaminedCluster) -> str:
+def info_advice(session: DoctorSession) -> str:
     """Return how the author of this client says that the outcome is unknown."""
-    described = isinstance(cluster.system, DescribedSystem)
+    described = isinstance(session.adapter, DescribedSystem)
     return 'answer "info"' if described else "raise any exception but DefiniteError"
 
 
-def lost_answers(cluster: ExaminedCluster) -> Iterator[CheckResult]:
+def lost_answers(session: DoctorSession) -> Iterator[CheckResult]:
     """Check that a write without an answer is `info`, and that the client does not retry it."""
-    yield tried(lambda: _withheld(cluster, "cut", "lost-answer", "the connection was closed before the answer came"))
-    yield tried(lambda: _withheld(cluster, "silent", "timeout", "the answer never came"))
+    yield tried(lambda: _withheld(session, "cut", "lost-answer", "the connection was closed before the answer came"))
+    yield tried(lambda: _withheld(session, "silent", "timeout", "the answer never came"))
 
 
-def _withheld(cluster: ExaminedCluster, mode: Mode, check: str, what: str, tries: int = TRIES) -> CheckResult:
-    key = cluster.key()
-    node = cluster.write(key, cluster.number())  # the first write to a key may take longer than CLIENT_TIMEOUT_S
+def _withheld(session: DoctorSession, mode: Mode, check: str, what: str, tries: int = TRIES) -> CheckResult:
+    key = session.key()
+    node = session.write(key)  # the first write to a key may take longer than CLIENT_TIMEOUT_S
     between = InterceptedNode(node)
-    worker = cluster.worker(between.node, timeout_s=CLIENT_TIMEOUT_S)
+    worker = session.worker(between.node, timeout_s=CLIENT_TIMEOUT_S)
     try:
-        worker.send(cluster.writing(key, cluster.number())).reply_or_raise()
+        worker.send(session.writing(key)).reply_or_raise()
         between.arm("pass")
-        worker.send(cluster.writing(key, cluster.number())).reply_or_raise()
+        worker.send(session.writing(key)).reply_or_raise()
         if not between.sent:
             return skipped(check, "the client does not connect to node.reach(port), so its answers cannot be withheld")
         between.arm(mode)
-        value = cluster.number()
-        write = worker.send(cluster.writing(key, value), is_last=True)
+        value = session.number()
+        write = worker.send(session.writing(key, value), is_last=True)
         retried = between.has_retried(succeeded=write.outcome == "ok")
     finally:
         worker.close()
@@ -167,38 +166,38 @@ def _withheld(cluster: ExaminedCluster, mode: Mode, check: str, what: str, tries
             "that happens twice looks like a bug of the server",
         )
     if write.outcome == "fail":
-        there = cluster.is_map and not cluster.lacks("read") and any(cluster.holds(key, value).values())
+        there = session.is_map and not session.cannot("read") and any(session.holds(key, value).values())
         return bad(
             check,
             f"{what}, and the client reported fail ({write.error}), but the outcome is unknown: "
-            f"{info_advice(cluster)}{'. The value was written' if there else ''}",
+            f"{info_advice(session)}{'. The value was written' if there else ''}",
         )
     if write.outcome == "ok":
         return bad(check, f"{what}, and the client reported ok without an answer")
     if write.took_s <= 2 * CLIENT_TIMEOUT_S + GRACE_S / 2:
         return good(check, f"{what}: info after {write.took_s:.1f} s, without a retry")
     if tries > 1:
-        return _withheld(cluster, mode, check, what, tries - 1)
+        return _withheld(session, mode, check, what, tries - 1)
     return bad(check, f"with timeout_s = {CLIENT_TIMEOUT_S:g}, a write blocked the client for {write.took_s:.1f} s")
 
 
-def refused(cluster: ExaminedCluster) -> Iterator[CheckResult]:
+def refused(session: DoctorSession) -> Iterator[CheckResult]:
     """Check that a refused connection is `fail`, and that no other node answers instead."""
-    leader, _ = cluster.leader()
+    leader, _ = session.cluster.leader()
     # Not the leader: without it the others refuse, too, and a client that asks them would go unnoticed.
-    node = next((node for node in reversed(cluster.client_nodes) if node is not leader), cluster.client_nodes[0])
-    request = cluster.writing(cluster.key(), cluster.number())
+    node = next((node for node in reversed(session.serving_nodes) if node is not leader), session.serving_nodes[0])
+    request = session.writing()
     node.kill()
-    write = send_to_dead(cluster, node, request)
+    write = send_to_dead(session, node, request)
     for _ in range(2):  # the sockets of a killed process may live a moment longer
         if write.outcome == "info":
-            time.sleep(0.2)
-            write = send_to_dead(cluster, node, request)
-    cluster.restart_all()
+            session.sleep(0.2)
+            write = send_to_dead(session, node, request)
+    session.restart_all()
     if write.outcome == "fail":
         yield good("refused", "a refused connection is fail")
     elif write.outcome == "ok":
-        cluster.is_pinned = False
+        session.is_pinned = False
         yield bad(
             "refused",
             f"a write on {node.name} was acknowledged, but its process is dead: the client is not pinned to its node. "
@@ -207,31 +206,31 @@ def refused(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     else:
         yield bad(
             "refused",
-            f"a refused connection is reported as info ({write.error}): {_fail(cluster)}, since nothing was sent. If "
+            f"a refused connection is reported as info ({write.error}): {_fail(session)}, since nothing was sent. If "
             "your client library connects later, try a connection in `open`",
         )
 
 
-def send_to_dead(cluster: ExaminedCluster, node: Node, request: Invocation) -> Answer:
+def send_to_dead(session: DoctorSession, node: Node, request: Invocation) -> Answer:
     """Send a request that should get no answer, with a short timeout."""
-    with cluster.worker(node, timeout_s=CLIENT_TIMEOUT_S) as worker:
+    with session.worker(node, timeout_s=CLIENT_TIMEOUT_S) as worker:
         return worker.send(request)
 
 
-def cache(cluster: ExaminedCluster) -> Iterator[CheckResult]:
+def cache(session: DoctorSession) -> Iterator[CheckResult]:
     """Check that reads come from the cluster, not from a cache in the client."""
-    if cluster.workload:
-        raise Declined(f"a {cluster.workload} has no value that can be read twice")
-    key, old, new = cluster.key(), cluster.number(), cluster.number()
-    node = cluster.write(key, old)
-    query = cluster.reading(key)
-    with cluster.worker(node) as reader:
-        cluster.read_with(reader, query)
-        cluster.write(key, new, among=(*(other for other in cluster.nodes if other is not node), node))
-        seen, fresh = cluster.read_with(reader, query), cluster.query(node, query)
-        cluster.kill_all()
+    if session.structure:
+        raise Declined(f"a {session.structure} has no value that can be read twice")
+    key, old, new = session.key(), session.number(), session.number()
+    node = session.write(key, old)
+    query = session.reading(key)
+    with session.worker(node) as reader:
+        session.read_with(reader, query)
+        session.write(key, new, among=(*(other for other in session.nodes if other is not node), node))
+        seen, fresh = session.read_with(reader, query), session.query(node, query)
+        session.cluster.kill_all()
         dead = reader.send(query)
-    cluster.restart_all()
+    session.restart_all()
     if dead.outcome == "ok":
         yield bad("cache", "a read is answered while every node is dead: it comes from a cache")
     elif seen == old and fresh == new:

@@ -3,12 +3,9 @@
 Checks of lost or left-over data compare such values. With a wrong client they would blame the server.
 """
 
-import time
-from collections.abc import Callable
-
 from capsize.checker.spec.text import json_text
-from capsize.doctor.examined_cluster import ExaminedCluster
 from capsize.doctor.keys import MIXED_UP
+from capsize.doctor.session import DoctorSession
 from capsize.history.operation import Value
 
 COMPARE = frozenset(
@@ -31,22 +28,20 @@ CATCHES_UP_S = 3.0
 """Where nodes answer from their own state, a read may miss a new write for a moment."""
 
 
-def misread(cluster: ExaminedCluster, now: Callable[[], float] = time.monotonic) -> str:
+def misread(session: DoctorSession) -> str:
     """Return what the client does wrong when it reads; "" if nothing."""
-    if not cluster.is_map:  # `answers` and `model` examine other clients
+    if not session.is_map:  # `answers` and `model` examine other clients
         return ""
-    key, value = cluster.key(), cluster.number()
-    node = cluster.write(key, value)
-    deadline = now() + CATCHES_UP_S
-    while (answer := cluster.read(node, key)) is None and now() < deadline:
-        time.sleep(0.1)
-    if answer is None:
+    key, value = session.key(), session.number()
+    node = session.write(key, value)
+    session.until(lambda: session.read(node, key) is not None, CATCHES_UP_S)
+    if (answer := session.read(node, key)) is None:
         return f"your client returns null for a read of a key that it has just written; return its value, {value}"
     if answer != value or type(answer) is not type(value):
         if _has(answer, value):
             return f"your client returns {json_text(answer)} for a read; return only {value}"
         return f"wrote {value!r}, read {answer!r}: values must come back unchanged"
-    absent = cluster.read(node, cluster.key())
+    absent = session.read(node, session.key())
     if absent == value:
         return f"a key that was never written has the value of {key!r}: {MIXED_UP}"
     if absent is not None:

@@ -5,71 +5,57 @@ from typing import Any
 
 from capsize.doctor.check_result import CheckResult, bad, good, note
 from capsize.doctor.coverage import require
-from capsize.doctor.examined_cluster import ExaminedCluster
+from capsize.doctor.session import DoctorSession
 from capsize.errors import Declined
-from capsize.history.clock import MonotonicClock
-from capsize.nemesis.active import ActiveFaults
-from capsize.nemesis.cluster_admin import ClusterAdmin
-from capsize.nemesis.executor import Nemesis
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults.recovery import RecoverQuorum, Restore
-from capsize.nemesis.schedule import Schedule, Step
-from capsize.waiter import Waiter
 
-BEGINS_WITHIN_S = 20.0
-"""How long a recovery waits for a leader, and for all nodes to vote."""
+RECOVERS_WITHIN_S = 600.0
+"""Each step of a recovery has a shorter limit of its own."""
 
 
-def recover_quorum(cluster: ExaminedCluster) -> Iterator[CheckResult]:
+def recover_quorum(session: DoctorSession) -> Iterator[CheckResult]:
     """Check that the leader can go on alone with its data, and that empty nodes join it."""
-    yield from _recover(cluster, RecoverQuorum("leader", outlives_s=0.0), "force_alone() must keep the node's data")
+    yield from _recover(session, RecoverQuorum("leader", outlives_s=0.0), "force_alone() must keep the node's data")
 
 
-def restore(cluster: ExaminedCluster) -> Iterator[CheckResult]:
+def restore(session: DoctorSession) -> Iterator[CheckResult]:
     """Check that a new cluster starts from a backup, and has its data."""
-    yield from _recover(cluster, Restore(age_s=0.0), "backup() must return all data, and restore() must load it")
+    yield from _recover(session, Restore(age_s=0.0), "backup() must return all data, and restore() must load it")
 
 
-def _recover(cluster: ExaminedCluster, fault: Fault, advice: str) -> Iterator[CheckResult]:
+def _recover(session: DoctorSession, fault: Fault, advice: str) -> Iterator[CheckResult]:
     check = fault.word
-    require(cluster.system, *fault.hooks)
-    if len(cluster.nodes) < fault.least_nodes:
+    require(session.adapter, *fault.hooks)
+    if len(session.nodes) < fault.least_nodes:
         raise Declined(f"it needs {fault.least_nodes} nodes")
-    key, value = cluster.key(), cluster.number()
-    cluster.store(key, value)
-    lines = _inject(cluster, fault)
+    key, value = session.key(), session.number()
+    session.store(key, value)
+    lines = _inject(session, fault)
     if skips := [line["detail"]["reason"] for line in lines if line["phase"] == "skip"]:
         yield note(check, f"the recovery could not begin: {skips[0]}")
         return
     if problem := next(filter(None, map(_problem, lines)), ""):
         yield bad(check, problem)
-    elif lacking := [name for name, held in cluster.holds(key, value).items() if not held]:
+    elif lacking := [name for name, held in session.holds(key, value).items() if not held]:
         yield bad(check, f"after the recovery, an earlier write is gone on {', '.join(lacking)}: {advice}")
     else:
-        cluster.write(cluster.key(), cluster.number())
+        session.write()
         yield good(check, "the recovered cluster has an earlier write, and takes a new one")
         return
-    cluster.wipe_all()  # the later checks need a sound cluster
+    session.wipe_all()  # the later checks need a sound cluster
 
 
-def _inject(cluster: ExaminedCluster, fault: Fault) -> list[Mapping[str, Any]]:
-    """Inject and heal a fault, and return the lines that a run would have recorded."""
-    lines: list[Mapping[str, Any]] = []
-    admin, waiter = ClusterAdmin(cluster), Waiter()
-
-    def record(kind: str, value: Any) -> None:
-        if kind == fault.word:
-            lines.append(value)
-            if value["phase"] == "probe":  # it has landed or failed, and need not last
-                waiter.cancel()
-
-    active = ActiveFaults(cluster.nodes, cluster.restart, admin)
-    nemesis = Nemesis(Schedule((), 0), active, record=record, leader=admin.leader, clock=MonotonicClock())
-    try:
-        nemesis.begin(Step(0.0, BEGINS_WITHIN_S, fault.word, 0, fault), waiter, record).join()
-    finally:
-        nemesis.stop()
-    return lines
+def _inject(session: DoctorSession, fault: Fault) -> list[Mapping[str, Any]]:
+    """Inject and heal a fault, and return its lines in the history."""
+    injected = session.nemesis.begin(fault)
+    if injected.has_begun():
+        session.until(lambda: injected.is_decided, RECOVERS_WITHIN_S, "a recovery")
+    injected.waiter.cancel()
+    session.require(injected.ends(RECOVERS_WITHIN_S), f"the recovery did not end within {RECOVERS_WITHIN_S:g} s")
+    with session.run.recorder.live.timeline() as timeline:
+        *_, recorded = timeline.faults.values()
+        return [line.value for line in recorded.lines]
 
 
 def _problem(line: Mapping[str, Any]) -> str:

@@ -4,7 +4,6 @@ The same requests go to a node that serves, to the other nodes, and to the first
 """
 
 import re
-import time
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import closing, suppress
 from dataclasses import replace
@@ -15,9 +14,9 @@ from capsize.checker.spec.text import json_text
 from capsize.cluster.loading.declarative import DescribedSystem
 from capsize.cluster.node import Node
 from capsize.doctor.check_result import CheckResult, bad, good, note
-from capsize.doctor.examined_cluster import ExaminedCluster, paused
 from capsize.doctor.leadership import ELECTION_S
-from capsize.doctor.workload_cluster import WorkloadCluster
+from capsize.doctor.session import DoctorSession
+from capsize.doctor.workload_session import WorkloadSession
 from capsize.errors import AdapterError, Declined
 from capsize.history.operation import Invocation
 from capsize.history.unknown_replies import MAX_CODES, UnknownReply, may_be_answer, patterns_of
@@ -72,15 +71,31 @@ def by_pattern(seen: Sequence[tuple[str, Situation]]) -> dict[str, set[Situation
     return {pattern: situations(pattern) for pattern in widest}
 
 
-def replies(cluster: ExaminedCluster) -> Iterator[CheckResult]:
+def has_unknown_answers(session: DoctorSession) -> bool:
+    """Return whether the client knows no node's reply to a write, or to the read of an absent key."""
+
+    def is_unknown(op: Invocation) -> bool:
+        unanswered: list[Answer] = []
+        for node in session.serving_nodes:
+            if (answer := session.send_once(node, op)).reply is not None:
+                return False
+            unanswered.append(answer)
+        return any(answer.unknown_reply for answer in unanswered)
+
+    if not session.is_map or session.cannot("write") or session.cannot("read"):
+        return False
+    return is_unknown(session.writing()) or is_unknown(session.reading(session.key()))
+
+
+def replies(session: DoctorSession) -> Iterator[CheckResult]:
     """Find out how the server refuses: as the leader, as a follower, and without a quorum."""
-    system = cluster.system
-    if not isinstance(system, DescribedSystem) or "command" not in system.description["client"] or cluster.workload:
+    system = session.adapter
+    if not isinstance(system, DescribedSystem) or "command" not in system.description["client"] or session.structure:
         raise Declined("needs a client program for keys or for a workload")
-    experiment = Experiment(cluster)
+    experiment = Experiment(session)
     if not experiment.find_leader():
         raise Declined("no node served twice in a row")
-    if len(cluster.nodes) > 1 and not system.client_routes and not cluster.groups.are_named:
+    if len(session.nodes) > 1 and not system.client_routes and not session.cluster.groups.are_named:
         yield from experiment.ask_followers()
         yield from experiment.lose_quorum()
     yield from experiment.conclusions()
@@ -89,10 +104,10 @@ def replies(cluster: ExaminedCluster) -> Iterator[CheckResult]:
 class Experiment:
     """Its leader is any node that serves commands; that node may forward them."""
 
-    def __init__(self, cluster: ExaminedCluster) -> None:
-        self._cluster = cluster
-        self._leader = cluster.client_nodes[0]
-        self._workload = cluster.new_workload() if isinstance(cluster, WorkloadCluster) else None
+    def __init__(self, session: DoctorSession) -> None:
+        self._session = session
+        self._leader = session.serving_nodes[0]
+        self._workload = session.new_workload() if isinstance(session, WorkloadSession) else None
         self._reads = ("read",) if self._workload is None else self._workload.reads
         self._served: list[Answer] = []
         self._seen: list[tuple[UnknownReply, Situation]] = []
@@ -100,19 +115,20 @@ class Experiment:
 
     def find_leader(self) -> bool:
         """Find a node that serves before and after a sample of requests, and note its replies."""
-        cluster, deadline = self._cluster, time.monotonic() + ELECTION_S
-        while time.monotonic() < deadline:
-            for node in filter(self._serves, cluster.client_nodes):
-                self._leader, self._served = node, list(self._sample(node))
-                if self._serves(node):
-                    self._note_served(self._served)
-                    return True
-            time.sleep(RETRY_S)
-        return False
+
+        def serves_twice(node: Node) -> bool:
+            self._leader, self._served = node, list(self._sample(node))
+            return self._serves(node)
+
+        nodes = self._session.serving_nodes
+        if not self._session.until(lambda: any(map(serves_twice, filter(self._serves, nodes))), ELECTION_S):
+            return False
+        self._note_served(self._served)
+        return True
 
     def ask_followers(self) -> Iterator[CheckResult]:
         """Send each kind of request to the other nodes."""
-        for node in (each for each in self._cluster.client_nodes if each is not self._leader):
+        for node in (each for each in self._session.serving_nodes if each is not self._leader):
             if self._serves(node):
                 continue
             sent, redirected = self._ask_follower(node)
@@ -130,7 +146,7 @@ class Experiment:
     def _ask_follower(self, node: Node) -> tuple[list[Answer], dict[str, str]]:
         """Return a request of each kind, and the address for each kind that the node has redirected."""
         sent, redirected, between = list[Answer](), dict[str, str](), InterceptedNode(node)
-        with closing(between), self._cluster.worker(between.node) as worker:
+        with closing(between), self._session.worker(between.node) as worker:
             for op in self._each_kind():
                 between.arm("pass")
                 sent.append(worker.send(op))
@@ -140,15 +156,15 @@ class Experiment:
 
     def lose_quorum(self) -> Iterator[CheckResult]:
         """Pause all other nodes, and send commands to the leader until it has noticed that."""
-        cluster, sent = self._cluster, list[Answer]()
-        others = [node for node in cluster.nodes if node is not self._leader]
-        with cluster.worker(self._leader) as worker, paused(others):
-            deadline = time.monotonic() + NO_QUORUM_S + cluster.timeout_s
-            while len(sent) < NO_QUORUM_REQUESTS and time.monotonic() < deadline:
+        session, sent = self._session, list[Answer]()
+        others = [node for node in session.nodes if node is not self._leader]
+        with session.worker(self._leader) as worker, session.nemesis("pause-process", on=others):
+            deadline = session.waiter.now_s() + NO_QUORUM_S + session.settings.timeout_s
+            while len(sent) < NO_QUORUM_REQUESTS and session.waiter.now_s() < deadline:
                 for op in self._each_kind():
-                    if time.monotonic() < deadline:
+                    if session.waiter.now_s() < deadline:
                         sent.append(worker.send(op))
-                        time.sleep(RETRY_S)
+                        session.sleep(RETRY_S)
         self._wait_for_service()
         commands = [each for each in sent if each.op.f not in self._reads]
         if answered := [each for each in commands if each.outcome == "ok"]:
@@ -189,59 +205,55 @@ class Experiment:
 
     def _serves(self, node: Node) -> bool:
         """Return whether the node takes a command. A read decides if it can, because the client may be wrong."""
-        cluster = self._cluster
+        session = self._session
         with suppress(Exception):  # a client may raise anything
-            if cluster.is_map and not cluster.lacks("read"):
-                with cluster.worker(node) as worker:
-                    write = worker.send(cluster.writing(cluster.key(), cluster.number()))
+            if session.is_map and not session.cannot("read"):
+                write = session.send_once(node, session.writing())
                 return bool(write.outcome == "ok" or write.unknown_reply) and self._is_stored(write.op)
             sent = islice(self._sample(node), MAX_REFUSALS)
             return any(each.outcome == "ok" and each.op.f not in self._reads for each in sent)
         return False
 
     def _wait_for_service(self) -> None:
-        within_s = ELECTION_S + self._cluster.system.rejoin_s
-        deadline = time.monotonic() + within_s
-        while not any(map(self._serves, self._cluster.client_nodes)):
-            if time.monotonic() > deadline:
-                raise AdapterError(f"no node served within {within_s:g} s after the paused nodes were resumed")
-            time.sleep(RETRY_S)
+        within_s = ELECTION_S + self._session.adapter.rejoin_s
+        if not self._session.until(lambda: any(map(self._serves, self._session.serving_nodes)), within_s):
+            raise AdapterError(f"no node served within {within_s:g} s after the paused nodes were resumed")
 
     def _sample(self, node: Node) -> Iterator[Answer]:
         """Send the workload's requests. A node that says that it follows gets no further ones."""
-        workload, deadline = self._workload, time.monotonic() + SAMPLE_S
+        workload, deadline = self._workload, self._session.waiter.now_s() + SAMPLE_S
         rounds = (op for _ in range(ROUNDS) for op in self._each_kind())
         requests = rounds if workload is None else workload.requests(0)
-        with self._cluster.worker(node) as worker:
+        with self._session.worker(node) as worker:
             for op in islice(requests, MAX_REQUESTS):
                 sent = worker.send(op)
                 if workload is not None:
                     workload.on_answer(0, op, sent.outcome, sent.result)
                 yield sent
-                if time.monotonic() > deadline or sent.is_not_leader or sent.asked_ns is None:
+                if self._session.waiter.now_s() > deadline or sent.is_not_leader or sent.asked_ns is None:
                     return
 
     def _each_kind(self) -> list[Invocation]:
         """Return a request of each kind; first the commands, in the order in which they first succeeded."""
-        cluster = self._cluster
+        session = self._session
         if self._workload is None:
-            reads = [] if cluster.lacks("read") else [cluster.reading(cluster.key())]
-            return [cluster.writing(cluster.key(), cluster.number()), *reads]
+            reads = [] if session.cannot("read") else [session.reading(session.key())]
+            return [session.writing(), *reads]
         kinds: dict[str, Invocation] = {}
         for each in sorted(self._served, key=lambda each: (each.op.f in self._reads, each.outcome != "ok")):
-            kinds.setdefault(each.op.f, replace(each.op, key=cluster.object_key(cluster.key())))
+            kinds.setdefault(each.op.f, replace(each.op, key=session.object_key(session.key())))
         return list(kinds.values())
 
     def _is_stored(self, write: Invocation) -> bool:
-        for node in self._cluster.client_nodes:
+        for node in self._session.serving_nodes:
             with suppress(Exception):  # a follower may refuse
-                if self._cluster.has_itself(node, str(write.key), write.value):
+                if self._session.has_itself(node, str(write.key), write.value):
                     return True
         return False
 
     def _note_served(self, sent: Sequence[Answer]) -> None:
         for each in sent:
-            situation = Situation.NO_KEY if self._cluster.is_map and each.op.f == "read" else Situation.SERVED
+            situation = Situation.NO_KEY if self._session.is_map and each.op.f == "read" else Situation.SERVED
             self._note([each], situation if may_be_answer(each.unknown_reply) else Situation.NO_QUORUM)
 
     def _note(self, sent: Iterable[Answer], situation: Situation) -> None:
@@ -249,7 +261,7 @@ class Experiment:
 
     def _check_effects(self, sent: Sequence[Answer], where: str) -> Iterator[CheckResult]:
         """Compare the outcomes of writes with what reads show."""
-        if not self._cluster.is_map or self._cluster.lacks("read"):
+        if not self._session.is_map or self._session.cannot("read"):
             return
         for write in (each for each in sent if each.op.f == "write"):
             if self._is_stored(write.op):

@@ -2,7 +2,6 @@
 
 import bisect
 import itertools
-import time
 from collections import deque
 from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import contextmanager
@@ -13,10 +12,10 @@ from capsize.checker.explain.proof import NOT_LINEARIZABLE
 from capsize.checker.linearizability import Linearizability
 from capsize.checker.spec.text import call_text, json_text
 from capsize.doctor.check_result import CheckResult, bad, good, note
-from capsize.doctor.examined_cluster import ExaminedCluster
 from capsize.doctor.server_failures import survived_panic
+from capsize.doctor.session import DoctorSession
 from capsize.doctor.timers import requests_after_timers, time_results
-from capsize.doctor.workload_cluster import LAG_S, WorkloadCluster
+from capsize.doctor.workload_session import LAG_S, WorkloadSession
 from capsize.errors import UsageError
 from capsize.history.clock import MonotonicClock
 from capsize.history.columns import History
@@ -44,19 +43,19 @@ Replay = Callable[[Sequence[Operation]], Sequence[Operation]]
 """Sends operations again; returns them up to the first wrong answer, or nothing if all answers are right."""
 
 
-def model(cluster: ExaminedCluster) -> Iterator[CheckResult]:
+def model(session: DoctorSession) -> Iterator[CheckResult]:
     """Send the workload's operations from one client, and compare each answer with the model's."""
-    if not isinstance(cluster, WorkloadCluster):
+    if not isinstance(session, WorkloadSession):
         return
-    workload = cluster.new_workload()
-    cluster.query_until_served()
-    operations = _explore(cluster, workload)
+    workload = session.new_workload()
+    session.query_until_served()
+    operations = _explore(session, workload)
     is_cut_off = any(op.outcome != "ok" for op in operations)
-    gaps = list(_unanswered_kinds(workload, operations, survived_panic(cluster) if is_cut_off else None))
+    gaps = list(_unanswered_kinds(workload, operations, survived_panic(session.cluster) if is_cut_off else None))
     yield from gaps
     try:
         wrong = _up_to_wrong_answer(workload, operations)
-        result = _report(cluster, workload, wrong) if wrong else None
+        result = _report(session, workload, wrong) if wrong else None
         figures = {} if wrong else _check(workload, operations).figures
     except UsageError as error:
         result, figures = bad(CHECK, f"the class has an error: {error}"), {}
@@ -74,9 +73,9 @@ def model(cluster: ExaminedCluster) -> Iterator[CheckResult]:
 
 
 @contextmanager
-def _client(cluster: WorkloadCluster, operations: list[Operation]) -> Generator[Callable[[Invocation], Operation]]:
+def _client(session: WorkloadSession, operations: list[Operation]) -> Generator[Callable[[Invocation], Operation]]:
     """Return a function that sends a request to a node that takes it, and appends it to `operations`."""
-    workers, clock = deque(map(cluster.worker, cluster.client_nodes)), MonotonicClock()
+    workers, clock = deque(map(session.worker, session.serving_nodes)), MonotonicClock()
 
     def perform(request: Invocation) -> Operation:
         call_ns, sent = clock.now_ns(), _send_anywhere(workers, request)
@@ -104,20 +103,20 @@ def _send_anywhere(workers: deque[Worker], request: Invocation) -> Answer:
     return min(refusals, key=lambda refusal: (refusal.asked_ns is None, refusal.is_not_leader))
 
 
-def _explore(cluster: WorkloadCluster, workload: Workload) -> list[Operation]:
+def _explore(session: WorkloadSession, workload: Workload) -> list[Operation]:
     operations: list[Operation] = []
-    deadline = time.monotonic() + EXPLORE_S
-    with _client(cluster, operations) as perform:
+    deadline = session.waiter.now_s() + EXPLORE_S
+    with _client(session, operations) as perform:
         for request in itertools.islice(workload.requests(0), MAX_OPERATIONS):
             op = perform(request)
             workload.on_answer(0, request, op.outcome, thaw(op.result))
-            if time.monotonic() > deadline or sum(each.outcome == "info" for each in operations) >= MAX_UNKNOWN:
+            if session.waiter.now_s() > deadline or sum(each.outcome == "info" for each in operations) >= MAX_UNKNOWN:
                 break
         queries = workload.state_queries(list(dict.fromkeys(op.key for op in operations))[-MAX_OBJECTS:])
         if isinstance(workload, SpecWorkload) and workload.is_timed:
-            for request in requests_after_timers(workload, list(dict.fromkeys(op.key for op in operations))):
+            for request in requests_after_timers(session, workload, list(dict.fromkeys(op.key for op in operations))):
                 perform(request)
-        time.sleep(SETTLE_S)
+        session.sleep(SETTLE_S)
         for query in queries:  # the model checks a local query only now
             perform(query)
             operations[-1] = replace(operations[-1], meta={"settled": workload.query_rules[query.f].local})
@@ -166,16 +165,16 @@ def _up_to_wrong_answer(workload: Workload, operations: Sequence[Operation]) -> 
 
 
 def _replay(
-    cluster: WorkloadCluster, workload: Workload, earlier: Sequence[Operation], settle_s: float
+    session: WorkloadSession, workload: Workload, earlier: Sequence[Operation], settle_s: float
 ) -> Sequence[Operation]:
     """Send operations to empty objects, with the ids that the server chooses this time."""
-    keys = {op.key: cluster.object_key(cluster.key()) if cluster.has_objects else op.key for op in earlier}
-    if not cluster.has_objects:
-        cluster.wipe_all()
-        cluster.query_until_served()
+    keys = {op.key: session.object_key(session.key()) if session.has_objects else op.key for op in earlier}
+    if not session.has_objects:
+        session.wipe_all()
+        session.query_until_served()
     operations: list[Operation] = []
     results: list[tuple[str, object, object]] = []
-    with _client(cluster, operations) as perform:
+    with _client(session, operations) as perform:
         for op in earlier:
             request: Invocation | None = Invocation(op.f, keys[op.key], op.value)
             if isinstance(workload, SpecWorkload):
@@ -184,7 +183,7 @@ def _replay(
             if request is None:
                 continue
             if op.meta.get("settled"):
-                time.sleep(settle_s)
+                session.sleep(settle_s)
                 settle_s = 0.0  # only queries follow
             results.append((op.f, thaw(op.result), thaw(perform(request).result)))
             operations[-1] = replace(operations[-1], meta=op.meta)
@@ -215,23 +214,25 @@ def shrink(wrong: Sequence[Operation], replay: Replay, has_time: Callable[[], bo
     return wrong
 
 
-def _report(cluster: WorkloadCluster, workload: Workload, wrong: Sequence[Operation]) -> CheckResult | None:
+def _report(session: WorkloadSession, workload: Workload, wrong: Sequence[Operation]) -> CheckResult | None:
     anomaly = _anomaly(workload, wrong)
     if anomaly is not None and anomaly.name != NOT_LINEARIZABLE:  # a replay would have other times and revisions
         return replace(bad(CHECK, DISAGREE), lines=anomaly.because)
-    deadline = time.monotonic() + SHRINK_S
+    deadline = session.waiter.now_s() + SHRINK_S
 
     def replay(operations: Sequence[Operation], settle_s: float = SETTLE_S) -> Sequence[Operation]:
-        return _replay(cluster, workload, operations, settle_s)
+        return _replay(session, workload, operations, settle_s)
 
     if isinstance(workload, SpecWorkload):
         wrong = [op for op in wrong if op.f in workload.definition.methods]
     of_object: Sequence[Operation] = [op for op in wrong if op.key == wrong[-1].key]
     shortest, remark = of_object, "It did not happen again when the doctor repeated this sequence"
     if again := replay(of_object, LAG_S) or replay(wrong, LAG_S):
-        shortest = shrink(again, replay, lambda: time.monotonic() < deadline)
+        shortest = shrink(again, replay, lambda: session.waiter.now_s() < deadline)
         remark = (
-            "The shortest sequence" if time.monotonic() < deadline else f"The shortest sequence found in {SHRINK_S:g} s"
+            "The shortest sequence"
+            if session.waiter.now_s() < deadline
+            else f"The shortest sequence found in {SHRINK_S:g} s"
         )
     elif wrong[-1].meta.get("settled"):  # the node was only behind
         return None
@@ -240,7 +241,7 @@ def _report(cluster: WorkloadCluster, workload: Workload, wrong: Sequence[Operat
     if len(lines) > MAX_SHOWN:
         lines[:-MAX_SHOWN] = [f"… {count(len(lines) - MAX_SHOWN, 'earlier operation')}"]
     shown = [*(f"  {line}" for line in lines[:-1]), f"✗ {lines[-1]}", f"    {_expectation(workload, shortest)}"]
-    if isinstance(workload, SpecWorkload) and cluster.has_objects and (has_keys or len(shortest) == 1 < len(wrong)):
+    if isinstance(workload, SpecWorkload) and session.has_objects and (has_keys or len(shortest) == 1 < len(wrong)):
         shown.append("Each key must be an object of its own. If the server has one state, declare one_state=True.")
     return replace(bad(CHECK, DISAGREE), lines=(f"{remark}:", *shown))
 

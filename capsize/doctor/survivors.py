@@ -1,8 +1,7 @@
 """Find processes of a node that survive the kill of its server: a kill does not lose what they have in memory."""
 
-import time
-
 from capsize.cluster.node import Node
+from capsize.waiter import Waiter
 
 SCAN = """
 import os, sys
@@ -32,17 +31,19 @@ ENDS_S = 5.0
 """Children of a killed server may need a moment to end."""
 
 
-def survivors(node: Node) -> tuple[str, bool]:
+def survivors(node: Node, waiter: Waiter) -> tuple[str, bool]:
     """Return a process of the node that does not end within 5 s, as "pid command" or "", and whether it has data open.
 
     Prefers one that has a file of the node's data open. Finds only processes with one of the node's folders in their
     command line, and none on a host without /proc.
     """
-    deadline = time.monotonic() + ENDS_S
-    while True:
+    there: list[str] = []
+
+    def have_ended() -> bool:
         done = node.run([node.python, "-c", SCAN, node.install_dir, node.data_dir])
-        there = done.out.splitlines() if not done.code else []
-        if not there or time.monotonic() > deadline:
-            held, _, process = max(there, default="").partition(" ")  # "data …" comes after "- …"
-            return process, held == "data"
-        time.sleep(0.1)
+        there[:] = done.out.splitlines() if not done.code else []
+        return not there
+
+    waiter.until(have_ended, ENDS_S, "the end of a process", every_s=0.1)
+    held, _, process = max(there, default="").partition(" ")  # "data …" comes after "- …"
+    return process, held == "data"

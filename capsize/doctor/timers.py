@@ -1,6 +1,5 @@
 """What the doctor adds for a class with timers or events: it waits for the short timers, and says what it has seen."""
 
-import time
 from collections.abc import Iterator, Sequence
 
 from capsize.checker.cases.script import MAX_WAIT_S
@@ -8,6 +7,7 @@ from capsize.checker.spec.timers import WATCH
 from capsize.doctor.check_result import CheckResult, good, note
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import Invocation, Value
+from capsize.run.scenarios.session import Session
 from capsize.run.timers.objects import patience_s
 from capsize.text.formatting import count
 from capsize.workloads.framework.spec_workload import SpecWorkload
@@ -16,10 +16,10 @@ MAX_OBJECTS = 8
 MARGIN_S = 0.15
 
 
-def requests_after_timers(workload: SpecWorkload, keys: Sequence[Value]) -> Iterator[Invocation]:
+def requests_after_timers(session: Session, workload: SpecWorkload, keys: Sequence[Value]) -> Iterator[Invocation]:
     """Wait until the short timers have run, and then yield queries and watches about the latest of these objects."""
     short = [delay for delay in workload.delays if delay.seconds <= MAX_WAIT_S]
-    time.sleep(max((delay.seconds + patience_s(delay) + MARGIN_S for delay in short), default=0.0))
+    session.sleep(max((delay.seconds + patience_s(delay) + MARGIN_S for delay in short), default=0.0))
     keys = keys[-MAX_OBJECTS:]
     yield from workload.final_reads(keys)
     if workload.watchers.has_answers:

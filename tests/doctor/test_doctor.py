@@ -9,10 +9,12 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from spreading_system import write_system
 
 from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.backends.local import LocalBackend
 from capsize.cluster.client import Client
+from capsize.cluster.loading.find import make
 from capsize.cluster.loading.guard import guard
 from capsize.cluster.node import Command, Node
 from capsize.cluster.system import NodeStatus, System
@@ -125,6 +127,27 @@ def test_what_may_be_the_servers_bug_is_a_note_and_no_fault_of_the_adapter(
 
 @pytest.mark.slow
 @pytest.mark.realtime
+@pytest.mark.parametrize("follows_advice", [False, pytest.param(True, marks=LONG)])
+def test_cuts_that_leak_only_after_a_snapshot_get_advice_that_works(tmp_path: Path, follows_advice: bool) -> None:
+    name = write_system(tmp_path, follows_advice=follows_advice)
+    found = examine(lambda: make(name, {}), lambda label: LocalBackend(label, disk="plain"), only=["links", "snapshot"])
+    first, again = (result for result in found.results if result.check == "links")
+    assert (first.verdict, again.verdict) == ("good", "good" if follows_advice else "bad")
+    assert "after a snapshot" in again.message
+    assert follows_advice or 'own_address = "reach"' in again.message
+
+
+@pytest.mark.slow
+@pytest.mark.realtime
+@pytest.mark.long
+def test_cuts_that_leak_only_after_a_join_are_found() -> None:
+    found = examined(wrong.JoinsAround, "links", "members")
+    first, again = (result for result in found.results if result.check == "links")
+    assert (first.verdict, again.verdict, again.message.startswith("after a join")) == ("good", "bad", True)
+
+
+@pytest.mark.slow
+@pytest.mark.realtime
 def test_the_logs_of_a_cluster_that_does_not_start_are_kept(tmp_path: Path) -> None:
     found = examine(lambda: guard(wrong.CannotStart()), lambda label: LocalBackend(label, disk="plain"), logs=tmp_path)
     (start,) = (result for result in found.results if result.verdict == "bad")
@@ -223,8 +246,8 @@ def test_a_request_that_is_lost_with_the_old_leader_is_no_slow_election(monkeypa
     leader, other = SimpleNamespace(name="n1"), SimpleNamespace(name="n2")
     terms = iter([(leader, 2), (other, 3), (leader, 2), (other, 3)])
     cluster: Any = SimpleNamespace(nodes=(leader, other, other))
-    cluster.system = SimpleNamespace(election_s=3.0)
-    monkeypatch.setattr(leadership, "_named", lambda *_, **__: next(terms))
+    cluster.adapter = SimpleNamespace(election_s=3.0)
+    monkeypatch.setattr(leadership, "named_leader", lambda *_, **__: next(terms))
     monkeypatch.setattr(leadership, "_stall", lambda _, absent, __: 4.3 if absent is leader else 0.1)
     for election_s, verdicts in ((1.2, ["good"]), (5.0, ["note", "note", "good"])):
         monkeypatch.setattr(leadership, "_election", lambda _, took=election_s: took)
@@ -244,9 +267,9 @@ def test_stalls_that_chance_can_explain_are_measured_again(
     terms: list[int], stalls_s: list[float], verdict: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     nodes = [SimpleNamespace(name=name) for name in ("n1", "n2", "n3")]
-    cluster: Any = SimpleNamespace(nodes=nodes, system=System)
+    cluster: Any = SimpleNamespace(nodes=nodes, adapter=System)
     named, stalled = iter(terms), iter(stalls_s)
-    monkeypatch.setattr(leadership, "_named", lambda *_, **__: (nodes[0], next(named)))
+    monkeypatch.setattr(leadership, "named_leader", lambda *_, **__: (nodes[0], next(named)))
     monkeypatch.setattr(leadership, "_stall", lambda *_: next(stalled))
     assert [result.verdict for result in leadership._compare_stalls(cluster, "k")] == [verdict]
 

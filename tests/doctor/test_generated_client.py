@@ -1,5 +1,6 @@
 """The doctor with the client that `init` writes, on a server whose followers redirect, and that wants JSON."""
 
+import contextlib
 import os
 import re
 from pathlib import Path
@@ -8,10 +9,13 @@ import pytest
 
 from capsize.cli.scaffold.clients import http_client
 from capsize.cluster.backends.local import LocalBackend
+from capsize.cluster.cluster import Cluster
 from capsize.cluster.failed_start import WRONG_REQUEST
 from capsize.cluster.loading.find import make
-from capsize.doctor import examine, examined_cluster
+from capsize.doctor import examine
+from capsize.doctor.examined_cluster import ExaminedCluster
 from capsize.doctor.keys import MIXED_UP
+from capsize.doctor.session import DoctorSession, Settings
 from capsize.errors import AdapterError
 from capsize.history.operation import Invocation
 
@@ -56,19 +60,19 @@ def test_a_client_that_drops_the_query_of_a_redirect_mixes_up_keys(system):
 
 @pytest.mark.long
 def test_a_failed_start_quotes_the_server_before_it_advises_a_longer_timeout(system, monkeypatch):
-    monkeypatch.setattr(examined_cluster, "READY_S", 8.0)
+    monkeypatch.setattr(ExaminedCluster, "wait_ready", lambda cluster, *_, **__: Cluster.wait_ready(cluster, 4.0))
     problem = problems(system("text/plain"))["start"]
     assert re.search(f"415 unsupported media type.*{WRONG_REQUEST}", problem), problem
 
 
-def test_the_log_of_a_node_that_does_not_answer_is_quoted(system):
+def test_the_log_of_a_node_that_does_not_answer_is_quoted(system, tmp_path):
     backend = LocalBackend(f"quoted-log-{os.getpid()}", disk="plain")
     try:
-        cluster = examined_cluster.ExaminedCluster(system(), backend, 1, timeout_s=3.0)
-        cluster.bring_up()
-        cluster.kill_all()
-        with pytest.raises(AdapterError, match=r"n1 has ended .*serving on") as raised:
-            cluster.query(cluster.nodes[0], Invocation("read", 1), within_s=0.1)
+        with contextlib.closing(DoctorSession(Settings(system(), 1, 3.0, tmp_path / "store"), backend)) as session:
+            session.open()
+            session.cluster.kill_all()
+            with pytest.raises(AdapterError, match=r"n1 has ended .*serving on") as raised:
+                session.query(session.nodes[0], Invocation("read", 1), within_s=0.1)
     finally:
         backend.destroy()
     assert "rejoin_s" not in str(raised.value)

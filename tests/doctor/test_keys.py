@@ -28,8 +28,9 @@ def mistake(on_follower):
     def worker(node):
         return Worker.bounded(node, lambda *_: Answering(node, answer), 30, itertools.count())
 
-    cluster = SimpleNamespace(is_map=True, client_nodes=[Node("n1"), Node("n2")], worker=worker)
+    cluster = SimpleNamespace(is_map=True, serving_nodes=[Node("n1"), Node("n2")], worker=worker)
     cluster.number, cluster.key = numbers.__next__, lambda: f"doctor-{next(numbers)}"
+    cluster.until = lambda condition, within_s: condition()
     return keys.mixed_up_keys(cluster)
 
 
@@ -56,6 +57,5 @@ def test_a_right_client_is_not_accused(on_follower):
     ],
     ids=["drops it", "keeps its start", "keeps its end", "drops it in writes"],
 )
-def test_a_client_that_loses_a_part_of_the_key_is_named(on_follower, words, monkeypatch):
-    monkeypatch.setattr(keys, "LAG_S", 0.0)
+def test_a_client_that_loses_a_part_of_the_key_is_named(on_follower, words):
     assert all(fact in mistake(on_follower) for fact in ("n2", words, keys.MIXED_UP))

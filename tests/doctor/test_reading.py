@@ -5,8 +5,8 @@ from typing import Any, cast
 
 import pytest
 
-from capsize.doctor.examined_cluster import ExaminedCluster
 from capsize.doctor.reading import misread
+from capsize.doctor.session import DoctorSession
 from capsize.history.operation import Value, freeze
 
 
@@ -17,6 +17,9 @@ class Asked:
 
     def __init__(self, returned: Callable[[Any], object]) -> None:
         self.returned, self.values, self.last = returned, dict[str, int](), 1_000_000
+
+    def until(self, condition: Callable[[], object], within_s: float) -> object:
+        return condition()
 
     def number(self) -> int:
         self.last += 1
@@ -34,8 +37,7 @@ class Asked:
 
 
 def found(returned: Callable[[Any], object]) -> str:
-    times = iter(range(0, 100, 10))
-    return misread(cast(ExaminedCluster, Asked(returned)), now=lambda: next(times))
+    return misread(cast(DoctorSession, Asked(returned)))
 
 
 @pytest.mark.parametrize(

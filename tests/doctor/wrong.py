@@ -269,6 +269,22 @@ class GoesAround(Wrong):
         return super().config(node) | {"peers": peers}
 
 
+class JoinsAround(Wrong):
+    """A node that joins learns the addresses at which no link can be cut."""
+
+    joined = ""
+
+    def add_member(self, through: Node, node: Node) -> None:
+        if not node.process().alive:
+            self.joined = node.name
+            self.install(node)
+        super().add_member(through, node)
+
+    def config(self, node: Node) -> dict[str, Any]:
+        peers = {peer.name: list(peer.reach("raft")) for peer in self.nodes}
+        return super().config(node) | ({"peers": peers} if node.name == self.joined else {})
+
+
 class OperatesNothing(Wrong):
     """Every hook of an operator is written, and none does what it says."""
 

@@ -140,6 +140,13 @@ def plan_run(config: RunConfig, setup: Setup | None = None) -> RunPlan:
     return plan
 
 
+def plan_without_faults(config: RunConfig, system: System, workload: Workload) -> RunPlan:
+    """Return the plan for a cluster that code drives. It refuses no system: `system` must have its clients already."""
+    config = replace(config, faults=("none",))
+    plan = RunPlan(config, system, workload, Schedule((), config.seed), setup=Setup(last_checks=frozenset()))
+    return _build(plan, named_recipe(config, system, choose(config.faults)))
+
+
 def plan_for_backend(plan: RunPlan, backend: Backend) -> RunPlan:
     """Return the plan with those default faults that are possible on `backend`.
 

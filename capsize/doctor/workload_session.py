@@ -1,14 +1,13 @@
-"""A cluster that is examined with the operations of a workload, in place of `read` and `write`.
+"""A session that examines a cluster with the operations of a workload, in place of `read` and `write`.
 
 A write is any command here. To see whether a node has one, the doctor notes how it changed the answers to the queries.
 """
 
 import functools
 import itertools
-import time
 import zlib
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import Any, NamedTuple
 
@@ -17,12 +16,10 @@ from capsize.checker.spec.rehearsal import rehearse
 from capsize.checker.survival.control import TICK_S
 from capsize.checker.survival.differences import differences
 from capsize.checker.survival.rules import QueryRule
-from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.node import Node
-from capsize.cluster.probe_requests import ProbeRequests
 from capsize.cluster.system import System
-from capsize.doctor.examined_cluster import ExaminedCluster
+from capsize.doctor.session import DoctorSession, Settings
 from capsize.errors import AdapterError, Declined, DefiniteError
 from capsize.history.operation import Invocation, Value, freeze, thaw
 from capsize.workloads import Workload
@@ -60,21 +57,12 @@ class Effect(NamedTuple):
         return any(not any(path.startswith(other) for other in differing) for path in self.paths)
 
 
-class WorkloadCluster(ExaminedCluster):
+class WorkloadSession(DoctorSession):
     """`make_workload` returns a new workload for one client. Each key of the doctor stands for an object of its own."""
 
-    def __init__(
-        self,
-        make_system: Callable[[], System],
-        backend: Backend,
-        count: int,
-        *,
-        timeout_s: float,
-        make_workload: Callable[[], Workload],
-    ) -> None:
+    def __init__(self, settings: Settings, backend: Backend, make_workload: Callable[[], Workload]) -> None:
         self._workload, self._make_workload = make_workload(), make_workload
-        super().__init__(lambda: self._workload.fit(make_system()), backend, count, timeout_s=timeout_s)
-        self.workload = ""  # the fitted system has the right clients already
+        super().__init__(settings, backend)
         self.effects: dict[str, list[Effect]] = {}
         """What `store` did, by key."""
         self._sample = list(itertools.islice(self.new_workload().requests(0), SAMPLE))
@@ -90,11 +78,14 @@ class WorkloadCluster(ExaminedCluster):
         workload.lacks, workload.isolation = self._workload.lacks, self._workload.isolation
         return workload
 
-    def bring_up(self) -> None:
-        self.probe_requests = ProbeRequests(self.system, self.new_workload())
-        super().bring_up()
+    def _fit(self, system: System) -> Workload:
+        self._workload.fit(system)
+        return self.new_workload()
+
+    def open(self) -> None:
+        super().open()
         if not self.has_objects and not self._empty:
-            self._empty = self._answers(self.client_nodes[0], self.key())
+            self._empty = self._answers(self.serving_nodes[0], self.key())
 
     @property
     def is_map(self) -> bool:
@@ -103,9 +94,9 @@ class WorkloadCluster(ExaminedCluster):
     def query_until_served(self) -> None:
         """Wait until a query is answered. Unlike a command, it leaves the cluster empty."""
         for query in self._queries(self.key())[:1]:
-            self._answer(self.client_nodes[0], query)
+            self._answer(self.serving_nodes[0], query)
 
-    def lacks(self, operation: str) -> bool:
+    def cannot(self, operation: str) -> bool:
         return False
 
     def object_key(self, key: str) -> Value:
@@ -115,13 +106,13 @@ class WorkloadCluster(ExaminedCluster):
             return example
         return key if isinstance(example, str) else FIRST_KEY + zlib.crc32(key.encode()) % 10**9
 
-    def writing(self, key: str, value: Value) -> Invocation:
-        return self._next_command(key, self._surest_command)
+    def writing(self, key: str | None = None, value: Value = None) -> Invocation:
+        return self._next_command(key or self.key(), self._surest_command)
 
     def reading(self, key: str) -> Invocation:
         return next(iter(self._queries(key)), None) or self._create(key).query
 
-    def store(self, key: str, value: Value, *, among: tuple[Node, ...] | None = None) -> None:
+    def store(self, key: str, value: Value, *, among: Iterable[Node] | None = None) -> None:
         """Send commands until a query shows them. Raises Declined if none does."""
         if not self._queries(key):
             self.effects[key] = [self._create(key, among)]
@@ -144,7 +135,7 @@ class WorkloadCluster(ExaminedCluster):
         def has_effects(node: Node) -> bool:
             return any(effect.shows_in(self._answer(node, effect.query)) for effect in effects)
 
-        return {node.name: wait_until(functools.partial(has_effects, node), lag_s, 0.2) for node in self.client_nodes}
+        return {node.name: bool(self.until(functools.partial(has_effects, node), lag_s)) for node in self.serving_nodes}
 
     def has_itself(self, node: Node, key: str, value: Value) -> bool:
         return any(each.shows_in(thaw(freeze(self.ask(node, each.query).result))) for each in self.effects[key])
@@ -167,7 +158,7 @@ class WorkloadCluster(ExaminedCluster):
             has_changed = has_changed or own != empty
         return has_changed
 
-    def _create(self, key: str, among: tuple[Node, ...] | None = None) -> Effect:
+    def _create(self, key: str, among: Iterable[Node] | None = None) -> Effect:
         """For a workload whose queries all need an id: send commands until one gives an id, and query that."""
         node, workload, first_key = self.write(key, None, among=among), self.new_workload(), self._sample[0].key
         for _ in range(sum(COMMANDS)):
@@ -176,7 +167,7 @@ class WorkloadCluster(ExaminedCluster):
             for example in workload.state_queries([first_key]):
                 query = replace(example, key=command.key)
                 first = self._answer(node, query)
-                time.sleep(TICK_S)
+                self.sleep(TICK_S)
                 answer = self._answer(node, query)
                 return Effect(query, answer, None, frozenset(each.text for each in differences(first, answer)))
         raise Declined("no command of the workload gave the ids that its queries need")
@@ -184,9 +175,9 @@ class WorkloadCluster(ExaminedCluster):
     def _find_effects(self, node: Node, key: str, before: Answers) -> Iterator[Effect]:
         """Yield what differs from `before`, except for the order of lists and for fields that change by themselves."""
         if any(self._rule(query).local for query in before):
-            time.sleep(TICK_S)
+            self.sleep(TICK_S)
         first = self._answers(node, key)
-        time.sleep(TICK_S)
+        self.sleep(TICK_S)
         after = self._answers(node, key)
         ticking = {(query.f, each.field) for query in after for each in differences(first[query], after[query])}
         for query, answer in after.items():
@@ -216,7 +207,7 @@ class WorkloadCluster(ExaminedCluster):
         return scores.most_common(1)[0][0]
 
     def _is_accepted(self, node: Node, command: Invocation) -> bool:
-        return self.send(node, command).reply is not None
+        return self.send_once(node, command).reply is not None
 
     def _next_command(self, key: str, kind: str | None) -> Invocation:
         for op in itertools.chain(itertools.islice(self._requests, SAMPLE), self._sample):
@@ -248,7 +239,7 @@ class WorkloadCluster(ExaminedCluster):
         if self._workload.answers_refusals:
             return without_ignored(thaw(freeze(self.query(node, query))), self._ignored(query))
         try:
-            return thaw(freeze(self.query(node, query, within_s=self.system.election_s)))
+            return thaw(freeze(self.query(node, query, within_s=self.adapter.election_s)))
         except AdapterError as error:
             if isinstance(error.__cause__, DefiniteError):
                 return None
