@@ -94,7 +94,7 @@ def test_one_confirmed_stall_spares_the_others_their_tries_and_an_unknown_test_g
     table = Sound(("stall", "stall", "unknown", "stall"))
     made = hunt(tmp_path, table)
     run_hunt(made, Limits(3600, runs=3), Crowd(3, monkeypatch, index=0))
-    assert [table.seeds.count(seed) for seed in table.seeds[1:3]] == [1, 1]
+    assert len(table.seeds) - made.state.tries == 4
     assert [finding.runs for finding in made.findings] == [2]
 
 
