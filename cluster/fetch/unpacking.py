@@ -4,11 +4,11 @@ import lzma
 import os
 import shutil
 import stat
+import sys
 import tarfile
 import tempfile
 import zipfile
 import zlib
-from compression.zstd import ZstdError
 from pathlib import Path
 
 from capsize.errors import AdapterError
@@ -16,7 +16,7 @@ from capsize.errors import AdapterError
 
 def is_archive(path: Path) -> bool:
     """Return whether `unpack_file` unpacks this file."""
-    return path.suffix in (".whl", ".zip", ".deb") or tarfile.is_tarfile(path)
+    return path.name.endswith((".whl", ".zip", ".deb", ".tar.zst", ".tzst")) or tarfile.is_tarfile(path)
 
 
 def unpack_file(path: Path, work: Path) -> None:
@@ -31,14 +31,24 @@ def unpack_file(path: Path, work: Path) -> None:
                         (work / entry.filename).chmod(0o755)
         elif path.suffix == ".deb":
             _unpack_deb(path, work)
-        elif tarfile.is_tarfile(path):
+        elif is_archive(path):
             with tarfile.open(path) as tar:
                 unpack(tar, work)
         elif path.parent != work:
             shutil.copy(path, work)
-    except (zipfile.BadZipFile, tarfile.TarError, OSError, EOFError, zlib.error, lzma.LZMAError, ZstdError) as error:
+    except _archive_errors() as error:
         reason = str(error).partition("\n")[0].rstrip(":")
+        if "zstd module is not available" in str(error):
+            reason += "; if it is packed with zstd, use a Python that has the module compression.zstd"
         raise AdapterError(f"cannot unpack {path.name}: {reason}") from None
+
+
+def _archive_errors() -> tuple[type[Exception], ...]:
+    """Return what a damaged archive raises, or one whose compression this Python lacks."""
+    errors = [zipfile.BadZipFile, tarfile.TarError, OSError, EOFError, RuntimeError, zlib.error, lzma.LZMAError]
+    if zstd := sys.modules.get("compression.zstd"):  # optional in Python; tarfile imports it for such an archive
+        errors.append(zstd.ZstdError)
+    return tuple(errors)
 
 
 def _unpack_deb(path: Path, work: Path) -> None:

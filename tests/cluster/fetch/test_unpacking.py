@@ -1,6 +1,8 @@
 """An archive from elsewhere lands in its folder or not at all."""
 
 import io
+import subprocess
+import sys
 import tarfile
 from pathlib import Path
 
@@ -68,3 +70,19 @@ def test_nothing_goes_out_through_a_link_that_was_unpacked_before(tmp_path: Path
     with archive(member("way/out")) as tar, pytest.raises(tarfile.TarError):
         unpack(tar, tmp_path / "into")
     assert not (tmp_path / "out").exists()
+
+
+def test_a_python_without_zstd_unpacks_other_archives_and_names_the_module(tmp_path: Path) -> None:
+    for kind in ("gz", "zst"):
+        with tarfile.open(tmp_path / f"server.tar.{kind}", f"w:{kind}") as tar:  # type: ignore[call-overload]
+            tar.addfile(member("server"), io.BytesIO(b"word"))
+    program = """
+import sys; sys.modules["_zstd"] = None
+from pathlib import Path
+from capsize.cluster.fetch.unpacking import unpack_file
+for kind in ("gz", "zst"): unpack_file(Path(f"server.tar.{kind}"), Path(kind))
+"""
+    done = subprocess.run([sys.executable, "-c", program], cwd=tmp_path, capture_output=True, text=True, timeout=60)
+    assert (tmp_path / "gz/server").read_bytes() == b"word"
+    assert "AdapterError: cannot unpack server.tar.zst" in done.stderr
+    assert done.stderr.endswith("the module compression.zstd\n")
