@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 
 PART_BYTES = 256 << 10
 PARTS_IN_FLIGHT = 4
+MAX_TAIL_BYTES = 4 << 20
 
 KEPT_BYTES = 1 << 20
 """Packed folders up to this size are kept for the next node."""
@@ -69,12 +70,12 @@ def download(agent: Agent, source: str, target: Path) -> None:
 
 
 def read_tail(agent: Agent, source: str, offset: int) -> tuple[bytes, int]:
-    """Return what the file `source` has after byte `offset`, and the new offset."""
+    """Return what the file `source` has after byte `offset`, up to `MAX_TAIL_BYTES`, and the new offset."""
     data = bytearray()
     while True:
         part = agent.files.read(source, offset + len(data), PART_BYTES)
         data += part
-        if len(part) < PART_BYTES:
+        if len(part) < PART_BYTES or len(data) >= MAX_TAIL_BYTES:
             return bytes(data), offset + len(data)
 
 

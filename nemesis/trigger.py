@@ -20,10 +20,11 @@ import logging
 import math
 import re
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, fields, replace
 from typing import Any, ClassVar
 
+from capsize.cluster.followed_log import FollowedLog
 from capsize.errors import CapsizeError, UsageError, no_such
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.target import SYMBOLS, check_target
@@ -378,18 +379,15 @@ class LogTail:
 
     def __init__(self, active: ActiveFaults, name: str) -> None:
         self._active, self._name = active, name
-        self._rest = b""
-        self._path = active.admin.log_path(name)
-        self._offset = 0
-        self.new_lines()
-        self._rest = b""
+        self._log = FollowedLog(active.admin.log_path(name))
+        for _ in self.new_lines():
+            pass
+        self._log.rest = b""
 
-    def new_lines(self) -> list[str]:
-        """Return the complete lines written since the last call, or none if the node is unreachable."""
+    def new_lines(self) -> Iterator[str]:
+        """Yield the complete lines written since the last call, or none if the node is unreachable."""
         try:
-            data, self._offset = self._active.node(self._name).read_tail(self._path, self._offset)
+            for line in self._log.new_lines(self._active.node(self._name)):
+                yield line.decode(errors="replace")
         except (CapsizeError, OSError) as error:
             log.debug("the log of %s cannot be read: %s", self._name, error)
-            return []
-        *lines, self._rest = (self._rest + data).split(b"\n")
-        return [line.decode(errors="replace") for line in lines]

@@ -30,6 +30,8 @@ from capsize.trace.clocks.offsets import ClockOffset, on_one_clock, one_way_dela
 from capsize.trace.clocks.origin import one_clock, recorded_origin_ns
 from capsize.trace.events import TraceEvent, parse_trace
 from capsize.trace.logs.reader import NodeLog, open_logs, wall_offset_ns
+from capsize.trace.logs.stream import read_lines
+from capsize.trace.packed import open_trace
 from capsize.workloads import Workload
 
 DISK_LOG = "disk.jsonl"
@@ -45,7 +47,7 @@ class TraceFile:
     """The clock offsets to take out, if hosts have different clocks."""
 
     def __iter__(self) -> Iterator[TraceEvent]:
-        with self.path.open("rb") as lines:
+        with open_trace(self.path) as lines:
             events = parse_trace(lines, name=f"{self.path.parent.name}/{self.path.name}")
             yield from events if self.shifts is None else on_one_clock(events, self.shifts)
 
@@ -174,7 +176,7 @@ class Evidence:
 
     def election_logs(self) -> dict[str, Iterator[str]]:
         """Return the lines of each node's log about elections, if the adapter names such a log."""
-        return {node: _lines(path) for node, path in self._files(str(self.run.get("election_log", ""))).items()}
+        return {node: read_lines(path) for node, path in self._files(str(self.run.get("election_log", ""))).items()}
 
     @cached_property
     def disks(self) -> dict[str, Synced]:
@@ -217,7 +219,7 @@ class Evidence:
     def node_log(self, node: str) -> Iterator[str]:
         """Yield the lines that the system wrote on this node."""
         for path in sorted((self.folder / "nodes" / node).glob("*.log")):
-            yield from _lines(path)
+            yield from read_lines(path)
 
     def missing_traces(self) -> dict[str, list[str]]:
         """Return the traces that run.json names but that are missing or empty, by node."""
@@ -230,10 +232,5 @@ class Evidence:
 
 def _json_lines(path: Path, *, containing: bytes = b"") -> Iterator[dict[str, Any]]:
     """Yield the lines of a JSON log, without one that is incomplete."""
-    lines = path.read_bytes().splitlines(keepends=True)
-    yield from (parse_json(line) for line in lines if containing in line and line.endswith(b"}\n"))
-
-
-def _lines(path: Path) -> Iterator[str]:
-    with path.open(encoding="utf-8", errors="replace") as lines:
-        yield from lines
+    with path.open("rb") as lines:
+        yield from (parse_json(line) for line in lines if containing in line and line.endswith(b"}\n"))

@@ -12,6 +12,7 @@ from capsize.doctor.survivors import survivors
 from capsize.doctor.workload_session import WorkloadSession
 from capsize.errors import AdapterError
 from capsize.trace.election_log import read_log
+from capsize.trace.logs.stream import read_lines
 
 SETTLED_S = 6.0
 
@@ -180,4 +181,4 @@ def logs(session: DoctorSession) -> Iterator[CheckResult]:
 
 
 def _has_elections(log: Path) -> bool:
-    return log.is_file() and bool(read_log(log.parent.name, log.read_text(errors="replace").splitlines(keepends=True)))
+    return log.is_file() and bool(read_log(log.parent.name, read_lines(log)))

@@ -5,7 +5,6 @@ Over ssh, each host has its own clock. Messages between hosts give the shifts to
 """
 
 import json
-import mmap
 import os
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -13,12 +12,14 @@ from itertools import islice
 from pathlib import Path
 from typing import Any, BinaryIO, cast
 
+from capsize.errors import HistoryError
 from capsize.history.columns import History
 from capsize.history.formats.blocks import parse_object
 from capsize.history.json_object import JsonObject
 from capsize.trace.clocks.offsets import OneWayDelays
 from capsize.trace.clocks.origin import computed_origin_ns, one_clock, recorded_origin_ns
 from capsize.trace.events import events_of
+from capsize.trace.packed import open_trace
 
 MAX_APPLIED = 3_000
 """Applied entries read from each trace to find the origin."""
@@ -88,9 +89,9 @@ def _lines(paths: Iterable[Path]) -> Iterator[bytes]:
     """Yield the lines of the files; a file that cannot be read counts as one unreadable line."""
     for path in paths:
         try:
-            with path.open("rb") as file:
+            with open_trace(path) as file:
                 yield from file
-        except OSError:
+        except OSError, HistoryError:
             yield b"?"
 
 
@@ -198,7 +199,7 @@ def events_between(
 def _lines_between(path: Path, start: int, end: int, wanted: re.Pattern[bytes]) -> Iterator[bytes]:
     left = MAX_LINES
     try:
-        with path.open("rb", buffering=BUFFER_BYTES) as file:
+        with open_trace(path, BUFFER_BYTES) as file:
             file.seek(_first(file, start))
             while left:
                 line = file.readline(1 << 20)
@@ -208,7 +209,7 @@ def _lines_between(path: Path, start: int, end: int, wanted: re.Pattern[bytes]) 
                 if at is not None and at >= start and wanted.search(line):
                     left -= 1
                     yield line
-    except OSError:
+    except OSError, HistoryError:
         return
 
 
@@ -220,24 +221,30 @@ def message_event(paths: Sequence[Path], word: str, message: str, near: int) -> 
     name = json.dumps(message).encode()
     for path in paths:
         try:
-            with path.open("rb") as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as data:
+            with open_trace(path) as file:
                 middle = _first(file, near)
                 start = max(0, middle - (MAX_SEARCHED if word == "send" else MAX_SEARCHED >> 6))  # clocks differ
                 end = middle + (MAX_SEARCHED >> 6 if word == "send" else MAX_SEARCHED)
-                while (start := data.find(name, start, end)) >= 0:
-                    file.seek(data.rfind(b"\n", 0, start) + 1)
-                    for event in parse_events(file.readline(1 << 20)):
+                for line in _lines_with(name, file, start, end):
+                    for event in parse_events(line):
                         if event.get("ev") == word and str(JsonObject.of(event.get("msg")).get("id")) == message:
                             return event
-                    start = max(file.tell(), start + 1)
-        except OSError, ValueError:  # an empty file cannot be mapped
+        except OSError, HistoryError:
             continue
     return None
 
 
+def _lines_with(text: bytes, file: BinaryIO, start: int, end: int) -> Iterator[bytes]:
+    """Yield the lines between these offsets that contain `text`."""
+    file.seek(start)
+    while file.tell() < end and (part := file.read(1 << 18) + file.readline(1 << 20)):
+        if text in part:
+            yield from (line for line in part.split(b"\n") if text in line)
+
+
 def _first(file: BinaryIO, start: int) -> int:
     """Return the offset of a line at or before the first event at `start` or later, by binary search."""
-    low, high = 0, os.fstat(file.fileno()).st_size
+    low, high = 0, file.seek(0, os.SEEK_END)
     while high - low > 4_096:
         middle = (low + high) // 2
         file.seek(middle)

@@ -49,9 +49,11 @@ def check_alarms(
     found: dict[str, dict[str, str]] = {}
     excused: dict[str, ActiveFault] = {}
     for node, lines in logs.items():
-        alarmed = [(line, message) for line in lines for pattern, message in patterns.items() if pattern.search(line)]
-        excuses = _list_excuses(node, history, roster, syncs) if alarmed else []
+        alarmed = ((line, message) for line in lines for pattern, message in patterns.items() if pattern.search(line))
+        excuses = None
         for line, message in alarmed:
+            if excuses is None:
+                excuses = _list_excuses(node, history, roster, syncs)
             time_ns = logged_at_ns(line) if has_true_times else None
             if causes := excuses if time_ns is None else faults_between(excuses, time_ns, time_ns + ROUNDING_NS):
                 excused[node] = causes[0]

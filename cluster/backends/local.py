@@ -32,6 +32,7 @@ from capsize.cluster.backends.reuse import kept_hosts
 from capsize.cluster.backends.run_manifest import RunManifest, marks_of
 from capsize.cluster.disk import sync_calls
 from capsize.cluster.disk.fuse import open_kernel, unmount
+from capsize.cluster.file_transfer import MAX_TAIL_BYTES
 from capsize.cluster.link_quality import LinkQuality
 from capsize.cluster.network.callers import CONTROLLER
 from capsize.cluster.node import Node, names_of
@@ -100,7 +101,7 @@ class LocalNode(Node):
         # Without the agent, which is slow on a busy machine: faults wait for lines of logs.
         with Path(source).open("rb") as file:
             file.seek(offset)
-            data = file.read()
+            data = file.read(MAX_TAIL_BYTES)
         return data, offset + len(data)
 
     def _copy(self, source: Path | bytes, target: str, mode: int) -> None:

@@ -8,6 +8,7 @@ import threading
 from dataclasses import dataclass, field
 from weakref import WeakKeyDictionary
 
+from capsize.cluster.followed_log import FollowedLog
 from capsize.cluster.node import Node
 from capsize.errors import CapsizeError
 
@@ -17,7 +18,7 @@ class _Reading:
     """How far one node's log has been read, and what it said."""
 
     wipes: int
-    offset: int = 0
+    log: FollowedLog
     begun: int | None = None
     saved: int = 0
     lock: threading.Lock = field(default_factory=threading.Lock)
@@ -36,7 +37,7 @@ class LoggedSnapshots:
 
     def note_start(self, node: Node) -> None:
         """Call this before each start. A node that was wiped has lost its snapshots, but not its log."""
-        reading = self._readings.setdefault(node, _Reading(node.wipes))
+        reading = self._readings.setdefault(node, _Reading(node.wipes, FollowedLog(f"{node.log_dir}/node.log")))
         with reading.lock:
             if reading.wipes != node.wipes:
                 self._read_on(node, reading)
@@ -52,15 +53,12 @@ class LoggedSnapshots:
 
     def _read_on(self, node: Node, reading: _Reading) -> bool:
         try:
-            data, _ = node.read_tail(f"{node.log_dir}/node.log", reading.offset)
+            for line in reading.log.new_lines(node):
+                if match := self._begun.search(line):
+                    reading.begun = int(match[1], self._radix)
+                if reading.begun is not None and self._saved.search(line):
+                    reading.saved = reading.begun
+                    reading.begun = None
         except CapsizeError:
             return False
-        lines = data[: data.rfind(b"\n") + 1]
-        reading.offset += len(lines)
-        for line in lines.splitlines():
-            if match := self._begun.search(line):
-                reading.begun = int(match[1], self._radix)
-            if reading.begun is not None and self._saved.search(line):
-                reading.saved = reading.begun
-                reading.begun = None
         return True

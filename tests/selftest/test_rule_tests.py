@@ -22,6 +22,7 @@ from capsize.nemesis.scenario import SCENARIOS
 from capsize.run.origin.provenance import commit
 from capsize.run.plan.setup import Setup
 from capsize.run.runner import run
+from capsize.trace.packed import open_trace
 
 pytestmark = [pytest.mark.slow, pytest.mark.realtime, pytest.mark.fuse, pytest.mark.timeout(900)]
 SEEN = json.loads((Path(__file__).parent / "seen_styles.json").read_text())
@@ -101,7 +102,8 @@ def test_a_test_passes_on_the_sound_raft_and_the_traces_confirm_its_state(name, 
 
 def events_of(folder, node):
     """Return the events of a node's trace, each with the node's whole state after it as `st`."""
-    lines = (folder / "nodes" / node / "trace.jsonl").read_text().splitlines()
+    with open_trace(folder / "nodes" / node / "trace.jsonl") as file:
+        lines = file.read().decode().splitlines()
     events, state = [], {}
     for event in (event for line in lines if line.endswith("]}") for event in json.loads(line)["evs"]):
         state = state | event.get("st", {})

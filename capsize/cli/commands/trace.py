@@ -61,13 +61,14 @@ def _recorded(folder: Path) -> tuple[Sequence[TraceEvent], str]:
     Reads only files below the run's folder.
     """
     from capsize.trace.clocks.offsets import on_one_clock, one_way_delays
+    from capsize.trace.packed import open_trace
 
     files = sorted(run_folder(folder).glob("nodes/*/trace.jsonl"))
     if not files:
         raise StoreError(f"{folder}: this run has no trace.jsonl; only some systems write one, such as --system raft")
     traces: list[list[TraceEvent]] = []
     for path in files:
-        with path.open("rb") as lines:
+        with open_trace(path) as lines:
             traces.append(list(parse_trace(lines, name=str(path))))
     delays = one_way_delays(event for trace in traces for event in trace)
     if not delays.disagree:

@@ -10,6 +10,8 @@ from capsize.errors import in_words
 from capsize.history import store
 from capsize.history.verdict import Axis, Verdict
 from capsize.text.progress_lines import warning
+from capsize.trace.packed import pack_trace
+from capsize.trace.reader import trace_files
 from capsize.workloads import Workload
 
 logger = logging.getLogger(__name__)
@@ -62,7 +64,20 @@ def check_run(
     verdict = check_stored_run(folder, workload=workload, on_verdict=write_unexplained)
     write_verdict(folder, verdict)
     logger.info("checked: %s", verdict.valid)
+    if verdict.valid is True:
+        _pack_traces(folder)
     return verdict
+
+
+def _pack_traces(folder: Path) -> None:
+    """Pack the traces of a passed test, unless it is the only test of its run."""
+    run = store.read_json(folder / store.RUN)
+    for paths in trace_files(folder, run, run.get("nodes", ())).values() if run.get("test") else ():
+        for path in paths:
+            try:
+                pack_trace(path)
+            except OSError as error:  # the verdict stands
+                logger.warning("%s was not packed: %s", path, error)
 
 
 def write_reports(folder: Path, log: Callable[[str], object]) -> Path | None:

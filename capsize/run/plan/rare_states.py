@@ -4,9 +4,8 @@ The adapter names the states (`System.states`). Files of the run show whether on
 traces, and the history.
 """
 
-import mmap
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from dataclasses import asdict
 from pathlib import Path
 from typing import Any
@@ -15,6 +14,7 @@ from capsize.cluster.backends.backend import Backend
 from capsize.cluster.system import RareState
 from capsize.history.store import HISTORY
 from capsize.run.plan.planner import RunPlan, explain_left_out
+from capsize.trace.logs.stream import read_parts
 
 
 def list_reachable_states(plan: RunPlan, backend: Backend) -> Mapping[str, RareState]:
@@ -30,14 +30,8 @@ def find_unreached(states: Mapping[str, RareState], folder: Path) -> dict[str, A
     """Return those `states` that no file of the run in `folder` shows, as JSON: state -> what reaches it."""
     left = dict(states)
     for path in (*sorted(folder.glob("nodes/*/*")), folder / HISTORY):
-        if not left:
-            break
-        if path.is_file() and path.stat().st_size:
-            for name in _search_file(path, left):
-                del left[name]
+        for _, part in read_parts(path) if left and path.is_file() else ():
+            left = {name: state for name, state in left.items() if not re.search(state.seen.encode(), part)}
+            if not left:
+                return {}
     return {name: {key: value for key, value in asdict(state).items() if key != "seen"} for name, state in left.items()}
-
-
-def _search_file(path: Path, states: Mapping[str, RareState]) -> Iterable[str]:
-    with path.open("rb") as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as text:
-        return [name for name, state in states.items() if re.search(state.seen.encode(), text)]

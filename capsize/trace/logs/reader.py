@@ -6,7 +6,6 @@ that cannot be read has no lines.
 """
 
 import heapq
-import mmap
 import re
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -24,6 +23,7 @@ from capsize.text.decoding import encoding_of
 from capsize.trace.clocks.log_time import DAY_NS, SECOND_NS, ZONE_NS, nearest, written_time
 from capsize.trace.clocks.origin import one_clock
 from capsize.trace.logs.levels import Level, level_of
+from capsize.trace.logs.stream import read_parts
 
 TIMES_SUFFIX = ".times"
 MAX_BYTES = 1 << 20
@@ -128,17 +128,14 @@ class NodeLog:
         """Return the same lines as `read`, faster and without their times."""
         return [text for _, text in self._texts(start, end)]
 
-    def containing(self, markers: Iterable[str]) -> Iterator[tuple[int, str]]:
+    def containing(self, markers: Sequence[str]) -> Iterator[tuple[int, str]]:
         """Yield the offset and the text of each line that has one of these markers. This searches the whole log."""
-        with (
-            suppress(OSError, ValueError),
-            self.path.open("rb") as file,
-            mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as data,
-        ):
-            for start, end in heapq.merge(*(self._spans(data, marker) for marker in markers)):
-                yield start, _decoded(data[start : min(end, start + 4 * MAX_LINE)], self._encoding)
+        with suppress(OSError):
+            for offset, data in read_parts(self.path, self._newline):
+                for start, end in heapq.merge(*(self._spans(data, marker) for marker in markers)):
+                    yield offset + start, _decoded(data[start:end], self._encoding)
 
-    def _spans(self, data: mmap.mmap, marker: str) -> Iterator[tuple[int, int]]:
+    def _spans(self, data: bytes, marker: str) -> Iterator[tuple[int, int]]:
         wanted, end = marker.encode(self._encoding), 0
         while (found := data.find(wanted, end)) >= 0:
             before, after = data.rfind(self._newline, 0, found), data.find(self._newline, found)

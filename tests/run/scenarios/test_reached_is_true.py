@@ -12,6 +12,7 @@ from capsize.config import RunConfig
 from capsize.history.cluster.scenarios import is_reached
 from capsize.history.cluster.timeline import SCENARIO
 from capsize.run.runner import run
+from capsize.trace.packed import open_trace
 
 pytestmark = [pytest.mark.slow, pytest.mark.realtime]
 PLANTED = Path(__file__).resolve().parents[3] / "bench" / "planted"
@@ -56,7 +57,8 @@ def logged(evidence, node, scenario):
     """Return what a node has logged during a scenario; for the reference Raft, its trace."""
     start_ns, end_ns = scenario.start_ns - SLACK_NS, scenario.over_ns + SLACK_NS
     if (trace := evidence.folder / "nodes" / node / "trace.jsonl").exists():
-        lines = [line for line in trace.read_text().splitlines() if line.endswith("}")]
+        with open_trace(trace) as file:
+            lines = [line for line in file.read().decode().splitlines() if line.endswith("}")]
         return "\n".join(line for line in lines if start_ns <= json.loads(line)["mono"] - evidence.origin_ns <= end_ns)
     logs = [log for log in evidence.log_files() if log.node == node and log.path.suffix == ".log"]
     timed = [line for log in logs for line in log.read(0, log.size) if line.time_ns is not None]

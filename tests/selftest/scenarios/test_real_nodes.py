@@ -12,6 +12,7 @@ from capsize.history import load_history
 from capsize.run.runner import Finished, run
 from capsize.trace.causality import causal_order
 from capsize.trace.events import Entry, TraceEvent, parse_trace
+from capsize.trace.packed import open_trace
 
 pytestmark = [pytest.mark.slow, pytest.mark.realtime]
 
@@ -20,7 +21,7 @@ def traced(folder: Path) -> list[TraceEvent]:
     """Return the events of a run's nodes, causes first."""
     traces: list[list[TraceEvent]] = []
     for path in sorted(folder.glob("nodes/*/trace.jsonl")):
-        with path.open("rb") as lines:
+        with open_trace(path) as lines:
             traces.append(list(parse_trace(lines, name=str(path))))
     return list(causal_order(traces))
 
