@@ -150,7 +150,8 @@ class Replay:
         """True if the fix is confirmed, False if a run failed, else "unknown"."""
         if self.anomaly is not None:
             return False
-        return True if self.passes and not self.finding.rate_is_outdated else "unknown"
+        has_rate = self.finding.tally.tries > 0 and not self.finding.rate_is_outdated
+        return True if self.passes and has_rate else "unknown"
 
     @property
     def passes(self) -> bool:

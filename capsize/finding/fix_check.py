@@ -15,7 +15,7 @@ from capsize.suite.workers import InProcess
 
 
 def check_fix(finding: Finding, testbed: SimulatedCore, spare_seeds: int, deadline_s: float) -> TrialResult | bool:
-    """Return a fresh seed that still shows the bug, or else whether the fix is confirmed.
+    """Return a fresh seed that still shows the bug, or else whether the bug has had all its clean runs.
 
     A run that shows another bug is skipped, and `spare_seeds` make up for those. `deadline_s` is a monotonic time.
     """
@@ -30,4 +30,4 @@ def check_fix(finding: Finding, testbed: SimulatedCore, spare_seeds: int, deadli
                 replay.add(weigh(outcome, finding))
             if replay.is_settled or time.monotonic() >= deadline_s:
                 break
-    return replay.valid is True
+    return replay.passes and not finding.rate_is_outdated

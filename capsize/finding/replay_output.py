@@ -53,8 +53,8 @@ def _strength(replay: Replay) -> str:
     finding = replay.finding
     if replay.passes and finding.rate_is_outdated:
         return "this confirms no fix: capsize cannot repeat the load under which the rate was measured"
-    if replay.valid is True and not finding.tally.tries:
-        return "the finding has no rate, so a bug that shows in fewer than 1 of 20 runs could have passed"
+    if replay.passes and not finding.tally.tries:
+        return "this confirms no fix: the finding has no rate; run `capsize shrink` on the program with the bug"
     if replay.valid is True:
         return f"the chance that this is luck is below {100 * LUCK:.0f} %"
     if replay.uncounted is not None and replay.is_suspect:

@@ -138,6 +138,14 @@ def test_fresh_seeds_confirm_a_simulated_fix_and_its_exact_trial_does_not(tally,
     assert (replay.exit_code, replay.clean, replay.needed) == (2, 0, needed)
 
 
+@pytest.mark.parametrize(("tally", "valid"), [(Tally(8, 8), True), (Tally(), "unknown")])
+def test_clean_seeds_confirm_no_fix_of_a_bug_whose_rate_is_unknown(tally, valid):
+    replay = Replay(replace(SIMULATED, tally=tally), has_changed=True)
+    for _ in range(59):
+        replay.add(CLEAN)
+    assert (replay.valid, replay.exit_code) == (valid, 0)
+
+
 @pytest.mark.parametrize(("is_suspect", "exit_code"), [(False, 0), (True, 2)])
 def test_an_undecided_exact_trial_forbids_valid(is_suspect, exit_code):
     replay = Replay(replace(SIMULATED, tally=Tally(8, 8)), has_changed=True)
