@@ -188,6 +188,13 @@ def reached_in_order(changes: list[Change], rng: random.Random) -> tuple[Kept, i
     return kept, size
 
 
+def can_tear(volume: Volume) -> bool:
+    """Return whether some unsynced write spans several sectors, so that a power loss can keep a part of it."""
+    files = (inode for inode in volume.inodes.values() if stat.S_ISREG(inode.mode) and inode.links > 0)
+    changes = (change for inode in files for change in inode.unsynced())
+    return any(not isinstance(change, Zeroing) and len(sectors(change)) > 1 for change in changes)
+
+
 def reached_in_any_order(changes: list[Change], synced: int, rng: random.Random) -> tuple[Kept, int]:
     """Keep any of the writes after the first `synced` changes, and the size of any moment since then."""
     chance = rng.choice((0.0, 0.5, 0.5, 0.8))

@@ -55,6 +55,10 @@ class NodeWatch:
         before, after = progress_of(self._status), progress_of(self._session.status(self.node))
         return None if before is None or after is None else after > before
 
+    def can_tear(self) -> bool:
+        """Return whether a power loss could keep only a part of one of the node's writes now."""
+        return self.node.disk.can_tear()
+
     def took_snapshot(self) -> bool | None:
         """Return whether it has written a snapshot, its own or a received one."""
         if self._status.base_index is not None:

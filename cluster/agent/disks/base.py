@@ -106,6 +106,11 @@ class Disk:
         return {}
 
     @request(repeatable=True)
+    def can_tear(self) -> bool:
+        """Return whether a power loss could keep only a part of some write now. Only capsize's own disk can tell."""
+        return False
+
+    @request(repeatable=True)
     def record_writes(self, is_on: bool) -> None:
         """Begin anew to record the bytes that the server writes, or end that. Only capsize's own disk can."""
 

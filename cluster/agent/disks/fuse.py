@@ -166,6 +166,9 @@ class FuseDisk(Disk):
     def counts(self) -> dict[str, int]:
         return self.file_system.counts()
 
+    def can_tear(self) -> bool:
+        return self.file_system.can_tear()
+
     def record_writes(self, is_on: bool) -> None:
         self.file_system.record_writes(is_on)
 

@@ -111,6 +111,15 @@ def test_a_torn_power_loss_keeps_what_was_synced_and_does_not_split_a_sector(dis
     assert left(disk, "torn", append) == {OLD + b"1", OLD + b"122"}
 
 
+@pytest.mark.parametrize(("at", "is_synced", "can_tear"), [(0, False, False), (500, False, True), (500, True, False)])
+def test_the_disk_knows_whether_a_write_can_tear(disk: FuseDisk, at: int, is_synced: bool, can_tear: bool) -> None:
+    write(Path(disk.mount_point) / "log", b"x" * 100, at=at, sync=is_synced)
+    assert disk.can_tear() is can_tear
+    lost = disk.lose_power("torn", 1)
+    disk.mount()
+    assert any(file["torn"] for file in lost["files"].values()) is can_tear
+
+
 def test_a_later_write_may_be_there_without_an_earlier_one_unless_an_fsync_stands_between(disk: FuseDisk) -> None:
     def two(between: bool) -> Callable[[Path], None]:
         def program(folder: Path) -> None:

@@ -11,8 +11,8 @@ from capsize.run.scenarios.session import Session
 
 WRITES_S = 0.3
 """How long clients write before the power fails, or while writes fail."""
-MAX_TEARS = 6
-"""How often the power fails during a write. The writes of some servers never tear."""
+MAX_HELD_WRITES, MAX_TEARS = 16, 6
+"""How many writes are held, or else how often the power fails during writes. Those of some servers never tear."""
 SLOW_SYNC_ELECTIONS = 0.04
 """The delay of each fsync after a restart. The second try halves it.
 
@@ -137,19 +137,20 @@ def restart_on_slow_disks(session: Session) -> None:
 
 
 def power_loss(session: Session) -> None:
-    """Cut the power of all nodes: soon after they renamed files, during a write, and soon after that.
+    """Cut the power of all nodes: twice soon after they renamed files, during a write, and soon after that.
 
     The last power loss shows whether a node can read the records that it appended after a torn record.
     """
     objects = session.objects(8).fill()
-    session.snapshot(session.voters(), verify=False)
-    with session.load():
-        session.sleep(WRITES_S)
-        objects.change()  # the last writes should go to the objects that are queried next
-        lost = _cut_power(session, "power-loss:renames")
-    _recover(session, lost, objects)
+    for is_busy in (True, False):  # which renames a power loss undoes is a matter of luck
+        session.snapshot(session.voters(), verify=False)
+        with session.load() if is_busy else contextlib.nullcontext():
+            session.sleep(WRITES_S if is_busy else 0.0)
+            objects.change()  # the last writes should go to the objects that are queried next
+            lost = _cut_power(session, "power-loss:renames")
+        _recover(session, lost, objects)
     _tear_writes(session, objects[:4])
-    objects[4:].add()
+    objects[-1:].add()  # more commands might cause a snapshot, which discards the torn record
     _recover(session, _cut_power(session, "power-loss"), objects)
     objects.examine()
 
@@ -157,24 +158,33 @@ def power_loss(session: Session) -> None:
 def _tear_writes(session: Session, objects: Objects) -> None:
     """Cut the power during writes, until a majority has had a torn one: the others would repair a minority.
 
-    A write tears only if it crosses the end of a sector, which a short record seldom does.
+    A write tears only if it crosses the end of a sector, which a short record seldom does. So writes that are held
+    before their fsync go on until one does.
     """
     torn: set[str] = set()
-    for attempt in range(MAX_TEARS):
-        if attempt:  # an object takes only a few commands whose outcome is unknown
-            objects = session.objects(len(objects))
+    half, may_tear = len(session.voters()) // 2, session.can("power-loss:all")
+    watches = [session.watch(node, status=False) for node in session.voters()]
+    for left in reversed(range(MAX_HELD_WRITES if _can_hold(session) else MAX_TEARS)):
         with _unsynced_writes(session, objects):
+            tearing = (each.node.name for each in watches if each.can_tear())
+            if left and may_tear and _can_hold(session) and len(torn.union(tearing)) <= half:
+                continue
             lost = _cut_power(session, "power-loss:all")
         _recover(session, lost, objects)
         torn |= lost.torn
-        if len(torn) > len(session.voters()) // 2 or not session.can("power-loss:all"):
+        if len(torn) > half or not may_tear:
             return
+        objects = session.objects(len(objects))  # an object takes only a few commands whose outcome is unknown
+
+
+def _can_hold(session: Session) -> bool:
+    return session.has("status") and session.can("slow-disk:fsync")
 
 
 @contextlib.contextmanager
 def _unsynced_writes(session: Session, objects: Objects) -> Generator[None]:
     """Keep each voter between a write and its fsync during the block. If that cannot be done, let clients write."""
-    if not session.has("status") or not session.can("slow-disk:fsync"):
+    if not _can_hold(session):
         with session.load():
             session.sleep(WRITES_S)
             yield
