@@ -347,7 +347,7 @@ class Node:
         token = f"{sender}-to-{self.name}-{secrets.token_hex(6)}"
         send(*self._probe_address(sender), token)
         self._wait_for_probe()
-        return self.agent.probes.wait(token, wait_s)
+        return not self._has_dropped(token) and self.agent.probes.wait(token, wait_s)
 
     def held_connections(self) -> int:
         """Return how many connections to this node a cut holds back although they may come over an open link."""
@@ -355,7 +355,15 @@ class Node:
 
     def _probe_address(self, sender: str) -> tuple[str, int]:
         """Return the address to which `sender` sends its probes for this node."""
-        return self.address, self.agent.probes.listen(self.address)
+        return self.address, self._probe_port
+
+    @cached_property
+    def _probe_port(self) -> int:
+        return self.agent.probes.listen(self.address)
+
+    def _has_dropped(self, token: str) -> bool:
+        """Return whether a cut is known to have dropped this probe, so that waiting for it is useless."""
+        return False
 
     def _wait_for_probe(self) -> None:
         """Wait until a sent probe was forwarded or certainly dropped."""

@@ -52,7 +52,7 @@ class Process:
         self.paused = False
         """Whether the last request was to stop the process, not to continue it."""
         self.strangers: dict[int, int] = {}
-        """Processes that are older than the system and no part of it, with their inodes. They never will be one."""
+        """Processes that will never be part of the system, with their inodes: older ones, and their children."""
         self.log = ""
         self._log_start = 0
         self._adopts = False
@@ -66,6 +66,8 @@ class Process:
         self._host = ""
         self._ports: set[int] = set()
         """The ports of `_host` on which the node listened when it was ready."""
+        self._closed_by: int | None = None
+        """The main process after whose end one of them was seen closed."""
         self._lock = threading.RLock()
 
     def adopt_orphans(self) -> None:
@@ -142,7 +144,11 @@ class Process:
         self._reap_orphans()
         if main.alive and not main.stopped:
             return main
-        members = self.members() if main.stopped else []
+        if not main.alive:  # the kernel takes milliseconds to list its sockets, and a dead node is polled often
+            ports = () if main.pid == self._closed_by else self._served_without([])
+            self._closed_by = None if ports else main.pid
+            return main._replace(open_ports=ports)
+        members = self.members()
         letters = (letter for pid in members for letter in thread_states(pid))
         state = next((letter for letter in letters if letter not in "TtZX"), main.state)
         return main._replace(state=state, open_ports=self._served_without(members))
@@ -256,8 +262,11 @@ class Process:
             if (stat.session == pid and main) or ((stat.session == pid or orphan) and self._descends(other, stat)):
                 roots.add(other)
         members = main + [other for other in live_descendants(roots, processes) if other != pid]
-        older = (other for other, stat in processes.items() if start and int(stat.start) < int(start))
-        self.strangers = {**strangers, **{other: inodes[other] for other in older if other not in members}}
+        foreign = strangers.keys() - {1, os.getpid()}
+        for other, stat in processes.items():
+            if other not in members and (stat.parent in foreign or (start and int(stat.start) < int(start))):
+                strangers[other] = inodes[other]
+        self.strangers = strangers
         return members
 
     def _descends(self, pid: int, stat: ProcessStat) -> bool:

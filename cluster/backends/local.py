@@ -16,7 +16,7 @@ import tempfile
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict
-from functools import cache
+from functools import cache, cached_property
 from pathlib import Path
 from typing import IO, TYPE_CHECKING, Any, cast
 
@@ -76,7 +76,12 @@ class LocalNode(Node):
         if frm is None and not self.clients_too:
             return direct
         at = "" if self.advertised_host == HOST else (self.advertised_host, direct[1])
-        return cast("tuple[str, int]", self.proxy.open(self.name, direct, at))
+        return cast("tuple[str, int]", self._open_in_proxy(self.name, direct, at))
+
+    @cached_property
+    def _open_in_proxy(self) -> Any:
+        """`Proxy.open`, which remembers its answers: each new client asks for all addresses."""
+        return cache(lambda *arguments: self.proxy.open(*arguments))
 
     def keep_ports(self) -> None:
         try:
@@ -94,6 +99,7 @@ class LocalNode(Node):
         For a server that advertises the address on which it listens, if that address can mean different hosts.
         """
         self.proxy.open(self.name, path, at)
+        self._open_in_proxy.cache_clear()
         if not isinstance(at, str):
             self._ports_of_proxy |= {at[1]}
 
@@ -152,6 +158,9 @@ class LocalNode(Node):
 
     def _probe_address(self, sender: str) -> tuple[str, int]:
         return HOST, self.proxy.open_datagrams(sender, self.name, super()._probe_address(sender))
+
+    def _has_dropped(self, token: str) -> bool:
+        return self.proxy.has_dropped(token)
 
     def _wait_for_probe(self) -> None:
         """Ping the proxy twice: then it has processed everything that it had received before."""

@@ -166,6 +166,8 @@ class Datagrams:
         self.udp = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
         self.udp.bind((host, 0))
         self.udp.setblocking(False)
+        self.dropped = b""
+        """The latest datagram, if a cut has dropped it."""
         asyncio.get_running_loop().add_reader(self.udp, self.receive)
 
     def receive(self) -> None:
@@ -174,6 +176,7 @@ class Datagrams:
 
     def forward(self, data: bytes) -> None:
         shape = self.flow.shape
+        self.dropped = data if self.flow.cut else b""
         if self.flow.cut:
             return
         if shape is None:
@@ -229,6 +232,11 @@ class Proxy:
         if key not in self.datagrams:
             self.datagrams[key] = Datagrams(self.flow(frm, to), self.host, target)
         return int(self.datagrams[key].udp.getsockname()[1])
+
+    @request()
+    def has_dropped(self, token: str) -> bool:
+        """Return whether this was the latest datagram of a link, and a cut has dropped it."""
+        return any(link.dropped == token.encode() for link in self.datagrams.values())
 
     @request()
     def route(self, node: str, socket: str, trace: str) -> int:

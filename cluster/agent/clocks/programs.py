@@ -12,7 +12,7 @@ import struct
 from capsize.cluster.agent.host import read_text
 from capsize.cluster.agent.process_table import open_paths
 
-PT_INTERP = 3
+PT_INTERP, WRITABLE = 3, 2
 OTHER_RUNTIMES = {
     "JavaScript": r"node|nodejs|libnode|deno|bun",
     "Erlang": r"beam",
@@ -67,10 +67,12 @@ def why_not_preloaded(program: str, path: str) -> str:
             return f"{program} is not an ELF program"
         wide, order = head[4] == 2, "<" if head[5] == 1 else ">"
         at, size, count = struct.unpack_from(order + ("32xQ14xHH" if wide else "28xI10xHH"), head)
-        kinds = {struct.unpack_from(order + "I", head, at + size * index)[0] for index in range(count)}
-        if PT_INTERP not in kinds:
+        layout = struct.Struct(order + ("IIQ16xQ" if wide else "II8xI4xI"))
+        entries = [layout.unpack_from(head, at + size * index) for index in range(count)]
+        segments = entries if wide else [(kind, flags, offset, length) for kind, offset, length, flags in entries]
+        if all(kind != PT_INTERP for kind, *_ in segments):
             return f"{os.path.basename(program)} is linked statically, so no library can be loaded into it"
-        file.seek(0)
-        if b"\xff Go buildinf:" in file.read():
+        data = (os.pread(file.fileno(), length, offset) for _, flags, offset, length in segments if flags & WRITABLE)
+        if any(b"\xff Go buildinf:" in segment for segment in data):  # the code and the symbols are many times larger
             return f"{os.path.basename(program)} is a Go program, which reads the clock without the C library"
     return ""

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import zlib
 from typing import Any
 
@@ -18,6 +17,11 @@ SHAPER_QUEUE = 7199
 def chain_of(label: str) -> str:
     """Return the name of a run's iptables chain; capsize changes no other rule, except for one jump to this chain."""
     return f"CAPSIZE-{zlib.crc32(label.encode()):08x}"
+
+
+def _change_rules(table: str, lines: str) -> None:
+    """Make all these changes in one step, or none."""
+    run(["iptables-restore", "-w", "--noflush"], feed=f"*{table}\n{lines}COMMIT\n")
 
 
 class Firewall:
@@ -43,16 +47,10 @@ class Firewall:
         """Create our chain, so that a later cut takes one step."""
         if self.ready:
             return
-        jumps = False
         try:
-            run(["iptables", "-w", "-N", self.chain])
+            _change_rules("filter", f"-N {self.chain}\n-I INPUT -j {self.chain}\n")
         except RequestError:
-            run(["iptables", "-w", "-n", "-L", self.chain])  # an earlier agent made it
-            with contextlib.suppress(RequestError):
-                run(["iptables", "-w", "-C", "INPUT", "-j", self.chain])
-                jumps = True
-        if not jumps:
-            run(["iptables", "-w", "-I", "INPUT", "-j", self.chain])
+            run(["iptables", "-w", "-C", "INPUT", "-j", self.chain])  # an earlier agent made it
         self.ready = True
 
     @request("network", within_s=30.0)
@@ -74,7 +72,7 @@ class Firewall:
             else:
                 rules += f"-A OUTPUT -d {address} -j DNAT --to-destination {real}\n"
                 rules += f"-A INPUT -s {real} -j SNAT --to-source {address}\n"
-        run(["iptables-restore", "-w", "--noflush"], feed=f"*nat\n{rules}COMMIT\n")
+        _change_rules("nat", rules)
         if own in fixed:  # it must be the first address of the interface
             _, device, _, real = run(["ip", "-o", "address", "show", "to", own]).split()[:4]
             changes = (("add", fixed[own]), ("del", real), ("add", real))
@@ -131,7 +129,7 @@ class Firewall:
             rules += f"-A {self.chain} -i lo -j RETURN\n"
             rules += "".join(f"-A {self.chain} -s {peer} -j RETURN\n" for peer in peers)
             rules += "".join(f"-A {self.chain} -p {kind} --dport {ports} -j DROP\n" for kind in ("tcp", "udp"))
-        run(["iptables-restore", "-w", "--noflush"], feed=f"*filter\n:{self.chain} - [0:0]\n{rules}COMMIT\n")
+        _change_rules("filter", f":{self.chain} - [0:0]\n{rules}")
         self.drops, self.shapes = drops, shapes
 
     def heal(self) -> None:
@@ -146,7 +144,5 @@ class Firewall:
             self.shaper.end(0.0)
             self.shaper = None
         if self.ready:
-            run(["iptables", "-w", "-D", "INPUT", "-j", self.chain])
-            run(["iptables", "-w", "-F", self.chain])
-            run(["iptables", "-w", "-X", self.chain])
+            _change_rules("filter", f"-D INPUT -j {self.chain}\n-F {self.chain}\n-X {self.chain}\n")
             self.drops, self.severed, self.shapes, self.restricted, self.ready = [], [], {}, ("", []), False

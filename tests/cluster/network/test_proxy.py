@@ -299,9 +299,11 @@ def test_single_packets_are_dropped_by_a_cut_and_not_held(proxy: Proxy) -> None:
         says.sendto(b"dropped", ("127.0.0.1", way))
         proxy.ping()
         proxy.ping()
+        assert (proxy.has_dropped("dropped"), proxy.has_dropped("another")) == (True, False)
         proxy.heal()
         says.sendto(b"passes", ("127.0.0.1", way))
         assert hears.recv(100) == b"passes"
+        assert not proxy.has_dropped("passes")
 
 
 def test_a_shaped_stream_is_late_and_keeps_its_bytes_and_their_order(proxy: Proxy, server: socket.socket) -> None:

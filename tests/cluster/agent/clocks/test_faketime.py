@@ -17,10 +17,11 @@ from capsize.cluster.agent.clocks.programs import why_not_preloaded
 
 
 def elf(*segments: int, more: bytes = b"") -> bytes:
-    """Return the head of a 64-bit ELF program with these segments."""
+    """Return a 64-bit ELF program with these segments. Each is writable, and has the content `more`."""
     head = b"\x7fELF" + bytes([2, 1, 1]) + bytes(9)
     head += struct.pack("<HHIQQQIHHHHHH", 2, 62, 1, 0, 64, 0, 0, 64, 56, len(segments), 0, 0, 0)
-    return head + b"".join(struct.pack("<I", kind) + bytes(52) for kind in segments) + more
+    at = len(head) + 56 * len(segments)
+    return head + b"".join(struct.pack("<II6Q", kind, 6, at, 0, 0, len(more), len(more), 0) for kind in segments) + more
 
 
 def program(folder: Path, name: str, contents: bytes) -> str:
