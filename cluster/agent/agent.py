@@ -157,7 +157,22 @@ class Agent:
     def digest_of_host(self, folders: list[str]) -> str:
         """Return a digest of what a system can leave in a container: files, processes, mounts and shared memory."""
         lock = ["-path", "/run/xtables.lock", "-o"]  # of iptables
-        listing = ["-type", "d", "-printf", r"%p\n", "-o", "-printf", r"%p %s %C@\n"]
+        # An overlay copies all folders above a changed file, so nothing has changed below a folder of the image's age.
+        is_old = ["-path", "/usr/*", "-fstype", "overlay", "-type", "d", "!", "-newercc", f"{self.root}/agent.zip"]
+        listing = [
+            *is_old,
+            "-prune",
+            "-printf",
+            r"%p\n",
+            "-o",
+            "-type",
+            "d",
+            "-printf",
+            r"%p\n",
+            "-o",
+            "-printf",
+            r"%p %s %C@\n",
+        ]
         lines = sorted(run(["find", *folders, "-xdev", *lock, *listing], 50.0).splitlines())
         lines += sorted(str(pid) for pid in all_processes() if pid != os.getpid() and runs(pid))
         lines += map(read_text, ["/proc/self/mounts", *sorted(glob.glob("/proc/sysvipc/*"))])  # noqa: PTH207

@@ -26,6 +26,15 @@ def all_listeners() -> list[Listener]:
     return listeners
 
 
+def is_free(port: int, host: str = "", kind: int = socket.SOCK_STREAM) -> bool:
+    """Return whether a server could bind this port. For `all_listeners`, the kernel walks its whole hash table."""
+    with socket.socket(type=kind) as trial, contextlib.suppress(OSError):
+        trial.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, kind == socket.SOCK_STREAM)
+        trial.bind((host, port))
+        return True
+    return False
+
+
 def connections() -> list[tuple[str, int, int]]:
     """Return the peer, its port and our port for each established connection."""
     return [

@@ -13,7 +13,7 @@ import threading
 from collections.abc import Callable
 
 from capsize.cluster.agent.host import TOOL_MARK, RequestError, adopt_orphans, read_text, write_text
-from capsize.cluster.agent.listeners import all_listeners, held_by
+from capsize.cluster.agent.listeners import all_listeners, held_by, is_free
 from capsize.cluster.agent.polling import attempts, wait_until
 from capsize.cluster.agent.process_table import (
     ProcessStat,
@@ -66,8 +66,6 @@ class Process:
         self._host = ""
         self._ports: set[int] = set()
         """The ports of `_host` on which the node listened when it was ready."""
-        self._closed_by: int | None = None
-        """The main process after whose end one of them was seen closed."""
         self._lock = threading.RLock()
 
     def adopt_orphans(self) -> None:
@@ -79,7 +77,8 @@ class Process:
     def note_ready(self, host: str, ports: list[int]) -> None:
         """Remember on which of its ports the node serves."""
         self._host = host
-        self._ports |= {each.port for each in all_listeners() if each.port in ports and each.accepts(host)}
+        if not self._ports.issuperset(ports):
+            self._ports |= {each.port for each in all_listeners() if each.port in ports and each.accepts(host)}
 
     def recorded(self) -> tuple[int, str] | None:
         """Return (pid, start time) of the last main process, whether or not it still runs."""
@@ -144,11 +143,9 @@ class Process:
         self._reap_orphans()
         if main.alive and not main.stopped:
             return main
-        if not main.alive:  # the kernel takes milliseconds to list its sockets, and a dead node is polled often
-            ports = () if main.pid == self._closed_by else self._served_without([])
-            self._closed_by = None if ports else main.pid
-            return main._replace(open_ports=ports)
-        members = self.members()
+        if not main.alive and any(map(is_free, self._ports)):
+            return main
+        members = self.members() if main.stopped else []
         letters = (letter for pid in members for letter in thread_states(pid))
         state = next((letter for letter in letters if letter not in "TtZX"), main.state)
         return main._replace(state=state, open_ports=self._served_without(members))
@@ -329,4 +326,8 @@ class Process:
     def kill(self, wait_s: float = 5.0) -> bool:
         """Kill the whole system; return whether it is gone. A process that waits for a frozen disk is not."""
         self.send(signal.SIGKILL)
-        return wait_until(lambda: not self.members(), wait_s, 0.002)
+        return wait_until(self.is_gone, wait_s, 0.002)
+
+    def is_gone(self) -> bool:
+        """Return whether all processes of the system have ended."""
+        return not self._recorded_state().alive and not self.members()

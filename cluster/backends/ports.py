@@ -7,6 +7,7 @@ import socket
 from collections.abc import Sequence
 from pathlib import Path
 
+from capsize.cluster.agent.listeners import is_free
 from capsize.cluster.backends.run_manifest import RunManifest, run_manifests
 from capsize.cluster.fetch.builds import locked
 from capsize.errors import BackendError
@@ -48,11 +49,4 @@ def _usable_ports() -> Sequence[int]:
 
 def _is_free(number: int) -> bool:
     """A server may listen on all addresses, and use the same number for UDP."""
-    for kind, host in ((socket.SOCK_STREAM, HOST), (socket.SOCK_STREAM, ""), (socket.SOCK_DGRAM, "")):
-        with socket.socket(type=kind) as trial:
-            trial.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, kind == socket.SOCK_STREAM)
-            try:
-                trial.bind((host, number))
-            except OSError:
-                return False
-    return True
+    return is_free(number, HOST) and is_free(number) and is_free(number, kind=socket.SOCK_DGRAM)

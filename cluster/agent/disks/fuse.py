@@ -204,7 +204,7 @@ class FuseDisk(Disk):
         def is_gone() -> bool:
             if (self.armed or self.holds) and self.mounted:  # a process that waits for the disk cannot end
                 self.file_system.abandon()
-            return not self.system.members()
+            return self.system.is_gone()
 
         self.system.send(signal.SIGKILL)
         return wait_until(is_gone, wait_s, 0.002)

@@ -129,7 +129,14 @@ def test_the_next_cluster_is_forked_without_the_data_faults_connections_and_cloc
 @pytest.mark.docker
 @pytest.mark.slow
 @pytest.mark.long
-@pytest.mark.parametrize(("has_passed", "argv"), [(False, ["true"]), (True, ["touch", "/var/lib/state"])])
+@pytest.mark.parametrize(
+    ("has_passed", "argv"),
+    [
+        (False, ["true"]),
+        (True, ["touch", "/var/lib/state"]),
+        (True, ["sh", "-c", "echo >> $(ls /usr/lib/python3.*/json/tool.py)"]),
+    ],
+)
 def test_after_a_failure_or_with_a_file_left_the_next_cluster_gets_new_containers(create, has_passed, argv):
     backend, (one, _) = create()
     one.run(argv)
