@@ -40,6 +40,8 @@ class Scenario(Momentary):
     """Whether it needs a server that recognises request ids."""
     faults: ClassVar[tuple[str, ...]] = ()
     """The faults that it cannot do without. It may inject another one only if `Session.can` allows that."""
+    promises: ClassVar[tuple[str, ...]] = ()
+    """Attributes of the adapter, of which one must be true: they say that the server survives the scenario."""
     takes_quorum: ClassVar[bool] = False
     shares: ClassVar[int] = 1
     """The number of tests among which its crash points are split; see `Session.share`."""
@@ -412,6 +414,7 @@ SCENARIOS: Mapping[str, type[Scenario]] = dict(
             "old-leader:useless",
             "Let a leader send heartbeats while it reaches no majority, or cannot write",
             "partition",
+            promises=("survives_partial_partitions", "survives_stalled_disks"),
             nodes=4,
             about="leader",
         ),

@@ -34,7 +34,7 @@ from capsize.errors import CapsizeError, Declined, in_words
 from capsize.run.evidence.removal import collect_logs_for_error, remove_cluster
 from capsize.run.interrupts import EndedEarly, Interrupted, Interruption, interruptible
 from capsize.run.monitors.machine_watch import raise_file_limit
-from capsize.run.plan.requirements import refused_while_running
+from capsize.run.plan.facts import refused_while_running
 from capsize.text.formatting import count
 from capsize.workloads import Workload
 

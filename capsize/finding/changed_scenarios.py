@@ -7,7 +7,8 @@ from capsize.finding.file import Finding
 from capsize.finding.reproducer import RealReproducer
 from capsize.nemesis.faults import FAULTS
 from capsize.nemesis.scenario import built_in_scenario
-from capsize.run.plan.planner import explain_left_out, plan_run
+from capsize.run.plan.facts import facts_of
+from capsize.run.plan.why_not import why_not
 from capsize.version import __version__
 
 FAULT_OF_STEP = {"hold": "slow-disk:fsync"}
@@ -15,7 +16,7 @@ FAULT_OF_STEP = {"hold": "slow-disk:fsync"}
 
 
 def for_this_release(finding: Finding) -> Finding:
-    """Return the finding with only those conditions that today's scenarios can meet. Raises as `plan_run`.
+    """Return the finding with only those conditions that today's scenarios can meet. Raises as `facts_of`.
 
     If a fault is possible here, and a scenario reaches its state without it, the scenario has changed. So only the
     impossible faults stay required: a scenario leaves them out, and may then miss the bug.
@@ -29,13 +30,13 @@ def for_this_release(finding: Finding) -> Finding:
     built_in = {entry: name for entry, (name, _, scenario) in parts.items() if built_in_scenario(scenario)}
     if not built_in:
         return finding
-    plan = plan_run(replace(reproducer.config, faults=(), then={}))
-    backend, _ = backend_for_run(plan.config, "replay")
+    facts = facts_of(replace(reproducer.config, faults=(), then={}))
+    facts = facts.on(backend_for_run(facts.config, "replay")[0])
 
     def is_required(entry: str) -> bool:
         if entry not in built_in:
             return True
         fault = FAULT_OF_STEP.get(built_in[entry], built_in[entry])
-        return fault in FAULTS and bool(explain_left_out(fault, plan, backend))
+        return fault in FAULTS and bool(why_not(fault, facts))
 
     return replace(finding, scenario_faults=tuple(filter(is_required, finding.scenario_faults)))

@@ -64,7 +64,6 @@ from capsize.run.plan.planner import (
     RunPlan,
     create_cluster,
     plan_for_backend,
-    plan_for_ready_cluster,
     plan_for_running_servers,
 )
 from capsize.run.plan.postponed_upgrade import with_upgrade_postponed
@@ -190,9 +189,8 @@ class ClusterRun:
                 self._ready_s = self._wait_ready()
         except (AdapterError, BackendError) as error:
             raise type(error)(f"{error}{collect_logs_for_error(cluster, self.record.nodes_folder)}") from error
-        self._advance_plan(plan_for_running_servers(self.plan, cluster))
+        self._advance_plan(with_upgrade_postponed(plan_for_running_servers(self.plan, cluster)))
         self.record.add_running_servers(self.plan, cluster)
-        self._advance_plan(with_upgrade_postponed(plan_for_ready_cluster(self.plan)))
         self.record.write_schedule(self.plan.schedule)
         self.log(f"cluster   {len(cluster.nodes)} nodes of {self.config.system}, ready after {self._ready_s:.1f} s")
 

@@ -15,9 +15,7 @@ from capsize.errors import CapsizeError, UsageError
 from capsize.history import store
 from capsize.report.serve.disk_pages import write_campaign_page
 from capsize.run.plan.defaults import choose_for_campaign
-from capsize.run.plan.planner import (
-    supports_workload,
-)
+from capsize.run.plan.facts import supports_workload
 from capsize.suite.conclusion import FinishedRun
 from capsize.suite.family_table import FamilyRow
 from capsize.suite.workload_check import describe, find_unusable

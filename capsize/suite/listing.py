@@ -15,11 +15,12 @@ from capsize.nemesis.faults import choose
 from capsize.nemesis.faults.skip_time import SkipTime
 from capsize.nemesis.part_coverage import PartCoverage, Play, cost
 from capsize.nemesis.scenario import SCENARIOS, Scenario, built_in_scenario
+from capsize.run.plan.facts import Facts, facts_of, supports_workload
 from capsize.run.plan.generated import possible_combinations
-from capsize.run.plan.planner import RunPlan, explain_unplayable, plan_run, supports_workload, why_left_out
 from capsize.run.plan.scenarios import split_kinds
 from capsize.run.plan.settings import generate_default_settings, vary_snapshots
 from capsize.run.plan.setup import LastCheck, Setup
+from capsize.run.plan.why_not import why_not
 from capsize.seed import stream
 from capsize.suite.generator.space import Space, only_quorum
 from capsize.suite.generator.turns import GENERATED, WITH_GENERATED, TestGenerator
@@ -45,7 +46,7 @@ class Listing:
         self.config, self._backend = config, backend
         self._set = config.faults[0] if config.has_default_faults else DEFAULT
         self._options: dict[bool | None, dict[str, str]] = {}
-        self._plans: dict[tuple[int, str], RunPlan] = {}
+        self._facts: dict[tuple[int, str], Facts] = {}
 
     def tests(self) -> list[Test]:
         """Return the tests, those that find the worst bugs first. Raises UsageError for an unknown name."""
@@ -81,7 +82,7 @@ class Listing:
         checks = LastCheck if makes_all else (LastCheck.EVERY_NODE, LastCheck.HIDDEN_RETRIES)
         tests.append(Test(RANDOM, self.config, _chosen(*checks), estimate_s=2 * LONG_S))
         tests += [self._aged(), *self._tests_of_class()]
-        if "library" in self._plan(self.config).system.capabilities():
+        if "library" in self.facts(self.config).hooks:
             tests.append(Test(LIBRARY, self._seeded(self.config, LIBRARY), _chosen()))
         return tests
 
@@ -104,8 +105,8 @@ class Listing:
         return None
 
     def _generated(self, seed: int) -> Iterator[type[Scenario]]:
-        plan = self._plan(self.config)
-        possible = possible_combinations(plan.config, plan.system, lambda name: self._explain(name, plan))
+        facts = self.facts(self.config)
+        possible = possible_combinations(facts)
         planned = [Play(kind.parts, "new") for kind in SCENARIOS.values() if kind.parts is not None]
         chosen = PartCoverage().choose(possible, stream(seed, "generated"), age="new", planned=planned)
         return filter(None, (built_in_scenario(parts.name) for parts in chosen))
@@ -113,20 +114,24 @@ class Listing:
     def _chosen_scenario(self, kind: type[Scenario]) -> list[Test]:
         """Return a test for each share of its crash points, and for each play of a race."""
         config = without_time_limit(self._config_for(kind))
-        if obstacle := self._explain(kind.word, self._plan(config)):
+        if obstacle := why_not(kind.word, self.facts(config)):
             return [Test(kind.word, config, _chosen(), kind.word, obstacle=obstacle)]
+        # Only with keys is it short: the requests of a class race, and its timers must run out.
+        is_long = kind.word == PLAIN and isinstance(self.facts(config).workload, SpecWorkload)
         tests: list[Test] = []
         for index in range(parts := kind.shares * kind.plays):
             name = kind.word if parts == 1 else f"{kind.word}#{index + 1}"
             setup = replace(_chosen(), share=(index % kind.shares, kind.shares))
-            tests.append(Test(name, self._seeded(config, name), setup, kind.word, _estimate_s(kind)))
+            tests.append(
+                Test(name, self._seeded(config, name), setup, kind.word, LONG_S if is_long else _estimate_s(kind))
+            )
         return tests
 
     def _aged(self) -> Test:
         """Return a test that plays several scenarios on one cluster, so that each meets what the others have left."""
         config = self._seeded(self._base(), AGED)
-        plan, needs_no_snapshot = self._plan(config), (kind for kind in SCENARIOS.values() if not kind.snapshots)
-        names = [kind.word for kind in needs_no_snapshot if kind.faults and not self._explain(kind.word, plan)]
+        facts, needs_no_snapshot = self.facts(config), (kind for kind in SCENARIOS.values() if not kind.snapshots)
+        names = [kind.word for kind in needs_no_snapshot if kind.faults and not why_not(kind.word, facts)]
         chosen = stream(config.seed, AGED).sample(names, min(AGED_SCENARIOS, len(names)))
         obstacle = None if chosen else "no scenario with faults is possible"
         return Test(AGED, replace(config, faults=(*chosen,)), _chosen(LastCheck.EVERY_NODE), obstacle=obstacle)
@@ -134,14 +139,13 @@ class Listing:
     def _tests_of_class(self) -> Iterator[Test]:
         config = replace(self._base(), options=self._options_for(True), time_limit_s=SHORT_LOAD_S)
         config = replace(config, pattern=only_quorum(config.pattern))  # the user's pattern may not fit into that time
-        plan = self._plan(config)
-        if not isinstance(plan.workload, SpecWorkload):
+        facts = self.facts(config)
+        if not isinstance(facts.workload, SpecWorkload):
             return
-        if plan.workload.query_rules:
+        if facts.workload.query_rules:
             yield Test(STATE, self._seeded(config, STATE), _chosen(LastCheck.STATE))
-        if plan.workload.is_timed:
-            assert self._backend is not None
-            faults = () if why_left_out(SkipTime.word, plan, self._backend) else (SkipTime.word,)
+        if facts.workload.is_timed:
+            faults = () if why_not(SkipTime.word, facts) else (SkipTime.word,)
             config = replace(self._seeded(config, DEADLINES), faults=faults)
             yield Test(DEADLINES, config, _chosen(LastCheck.DEADLINES))
 
@@ -185,15 +189,12 @@ class Listing:
     def _seeded(self, config: RunConfig, name: str) -> RunConfig:
         return replace(config, seed=seed_for(self.config.seed, name))
 
-    def _plan(self, config: RunConfig) -> RunPlan:
-        """Return a plan that says what is possible with these nodes and this workload."""
-        if (key := (config.nodes, config.workload)) not in self._plans:
-            self._plans[key] = plan_run(replace(config, faults=(), pattern=only_quorum(config.pattern)))
-        return self._plans[key]
-
-    def _explain(self, name: str, plan: RunPlan) -> str:
-        assert self._backend is not None
-        return explain_unplayable(name, plan, self._backend)
+    def facts(self, config: RunConfig) -> Facts:
+        """Return what says which tests are possible with these nodes and this workload."""
+        if (key := (config.nodes, config.workload)) not in self._facts:
+            assert self._backend is not None
+            self._facts[key] = facts_of(replace(config, faults=())).on(self._backend)
+        return self._facts[key]
 
 
 def _chosen(*checks: LastCheck) -> Setup:

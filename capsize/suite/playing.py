@@ -32,7 +32,8 @@ from capsize.nemesis.scenario import built_in_scenario
 from capsize.nemesis.schedule import Schedule
 from capsize.run.output.progress_listener import ProgressListener, RunProgress
 from capsize.run.output.results import write_reports
-from capsize.run.plan.planner import ClusterFactory, create_cluster, plan_run
+from capsize.run.plan.facts import workload_of
+from capsize.run.plan.planner import ClusterFactory, create_cluster
 from capsize.run.runner import Finished, run
 from capsize.suite.alarms import anomaly_names, any_succeeded, why_unknown
 from capsize.suite.busy_machine import can_cause_doubts
@@ -85,10 +86,11 @@ class PlayTest:
         """Play the test. Raises CapsizeError if it cannot start."""
         began_s, lines = time.monotonic(), _Lines(self.listener)
         listener = self.listener if self.is_verbose else lines
+        unusable: dict[str, str] = {}
         if test.usual_workload is not None:
             usual = replace(test.config, workload=test.usual_workload)
-            for line in describe(find_unusable(usual, [test.config.workload], self.open_backend)):
-                lines.kept.append(line)
+            if unusable := find_unusable(usual, [test.config.workload], self.open_backend):
+                lines.kept += describe(unusable)
                 test = replace(test, config=usual)
         try:
             config = test.config if test.schedule is None else self._with_schedule(test.config, test.schedule)
@@ -97,10 +99,10 @@ class PlayTest:
         except (NotReady, Refused, UsageError) as error:
             is_optional = test.is_extra or any(map(built_in_scenario, test.config.faults))
             if test.is_variant or (isinstance(error, Refused) and test.setup.is_chosen and is_optional):
-                return TestResult(Result.SKIPPED, str(error), seconds=time.monotonic() - began_s)
+                return TestResult(Result.SKIPPED, str(error), seconds=time.monotonic() - began_s, unusable=(*unusable,))
             raise
-        played = _result_of(test, finished, self.ignore)
-        return replace(played, finished=finished, seconds=time.monotonic() - began_s, lines=tuple(lines.kept))
+        played = replace(_result_of(test, finished, self.ignore), finished=finished, unusable=(*unusable,))
+        return replace(played, seconds=time.monotonic() - began_s, lines=tuple(lines.kept))
 
     def _with_schedule(self, config: RunConfig, schedule: Schedule) -> RunConfig:
         """Store the schedule, and return the config that follows it until the first anomaly."""
@@ -109,7 +111,7 @@ class PlayTest:
         store.make_folder(path.parent)
         store.write_text(path, text)
         config = replace(config, schedule=str(path))
-        can_stop = plan_run(config).workload.model is not None
+        can_stop = workload_of(config).model is not None
         return replace(config, stop_at_anomaly=can_stop and not config.ignores_anomalies)
 
     def salvage(self, test: Test, owner: str, problem: str) -> TestResult:

@@ -33,6 +33,8 @@ class TestResult(Alarms):
     """Whether its worker was killed."""
     is_before_faults: bool = False
     """Whether its wrong answers came before its first fault."""
+    unusable: tuple[str, ...] = ()
+    """The workload that it was to have, if that turned out not to work with the system."""
     lines: tuple[str, ...] = ()
     """Its warnings, and the other lines of progress that matter for the whole run."""
     alarms: tuple[str, ...] = ()

@@ -16,10 +16,10 @@ from capsize.cluster.loading.find import load
 from capsize.config import DEFAULT, RunConfig, is_given
 from capsize.errors import CapsizeError, in_words
 from capsize.history.suite_record import Result, SuiteRecord
-from capsize.nemesis.scenario import built_in_scenario
 from capsize.run.interrupts import EndedEarly
 from capsize.run.output.progress_listener import ProgressListener
 from capsize.run.plan.setup import Traits
+from capsize.run.plan.why_not import why_not
 from capsize.suite.busy_machine import can_cause_error
 from capsize.suite.library import PlayLibrary
 from capsize.suite.listing import Listing
@@ -120,6 +120,7 @@ class Suite:
         """`Setup.bypass`, by options."""
         self._working = {self.config.workload}
         """The workloads that are known to work with the system."""
+        self._unusable: set[str] = set()
         self._running = self._errors = 0
         self._began_s: float | None = None
         self._fill_empty_shard()
@@ -153,11 +154,10 @@ class Suite:
         The longest follow. Under a time limit, or until a first failure, those that find the worst bugs do instead.
         """
         playable = [test for test in tests if test.obstacle is None]
-        first = sorted(playable, key=lambda test: test.estimate_s)[:1]
-        others = [test for test in playable if test not in first]
         if self._is_limited or self.config.stop_at_anomaly:
-            return [*first, *sorted(others, key=lambda test: test.name != RANDOM)]
-        return [*first, *sorted(others, key=lambda test: -test.estimate_s)]
+            return [*playable[:1], *sorted(playable[1:], key=lambda test: test.name != RANDOM)]
+        first = min(playable, key=lambda test: test.estimate_s, default=None)
+        return sorted(playable, key=lambda test: (test is not first, -test.estimate_s))
 
     def _fill_empty_shard(self) -> None:
         """A valid run needs evidence, and the split into shards must not fail a sound server."""
@@ -202,6 +202,8 @@ class Suite:
         """Return the next try, if it may begin beside these jobs of any run."""
         self._began_s = self._began_s or time.monotonic()
         while (job := self._take(may_be_alone=not running)) is not None:
+            if job.given.config.workload in self._unusable:
+                job.given = replace(job.given, config=replace(job.given.config, workload=self.config.workload))
             tries = self.entries[job.given.name].tries
             if tries and further_try(tries, self._confirmed) is None:  # another test has meanwhile confirmed it
                 self._settle(self.entries[job.given.name].test, result_of(tries, self._confirmed))
@@ -232,11 +234,11 @@ class Suite:
 
     def _late_obstacle(self, test: Test) -> str | None:
         """Return why a test does not apply, as far as only running servers show it."""
-        hooks = next((traits.hooks for traits in self._traits.values() if traits.hooks is not None), None)
-        kind = built_in_scenario(test.scenario or "") if test.setup.is_chosen else None
-        if test.obstacle is None and hooks is not None and kind is not None and (lacking := kind.hooks - hooks):
-            return f"needs {', '.join(sorted(lacking))}, which the adapter of {self.config.system} does not have"
-        return test.obstacle
+        if test.obstacle is not None or test.scenario is None or test.is_extra or not test.setup.is_chosen:
+            return test.obstacle
+        hooks = next((traits.hooks for traits in self._traits.values()), None)  # options rarely change these
+        traits = self._traits.get(_key(test.config), Traits(hooks=hooks))
+        return why_not(test.scenario, self._listing.facts(test.config).knowing(traits)) or None
 
     def _with_setup(self, job: Try) -> Test:
         test = job.given
@@ -260,6 +262,7 @@ class Suite:
         """Take the result of a try, and return it. `foreign` is that of `EndedTry`."""
         self._running -= 1
         played, entry = self._result_of(future), self.entries[job.given.name]
+        self._unusable.update(played.unusable)
         if played.finished is not None:
             folder = self.task.root.joinpath(*played.finished.folder.parts[-2:])  # a worker may have another store
             report = played.finished.report and folder / played.finished.report.name
@@ -270,7 +273,7 @@ class Suite:
                     self._bypasses.setdefault(_key(job.given.config), trouble.reason)
             if played.result in (Result.PASSED, Result.PLAYED):
                 self._traits[_key(job.given.config)] = played.finished.traits
-                self._working.add(job.given.config.workload)
+                self._working.add(played.finished.config.workload)
         test, options = job.given, self._other_snapshots(job, played)
         tries = (
             *entry.tries,

@@ -32,7 +32,6 @@ from capsize.run.plan.planner import (
     RunPlan,
     check_backend,
     plan_for_backend,
-    plan_for_ready_cluster,
     plan_run,
 )
 from capsize.run.plan.rare_states import find_unreached
@@ -133,9 +132,7 @@ def test_a_valid_run_says_that_no_client_read_from_a_replaced_leader() -> None:
 
 
 def test_every_leader_that_is_cut_off_stays_so_until_another_one_leads() -> None:
-    plan = plan_for_ready_cluster(
-        plan_run(RunConfig(seed=7, system=SYSTEM, faults=("partition", "isolate-leader", "halves")))
-    )
+    plan = plan_run(RunConfig(seed=7, system=SYSTEM, faults=("partition", "isolate-leader", "halves")))
     alone = [step for step in plan.schedule.steps if step.fault.target in ("leader", "leader-minority")]
     assert {step.fault.target for step in alone if step.kind == "partition"} == {"leader", "leader-minority"}
     assert "isolate-leader" in {step.kind for step in alone}

@@ -33,7 +33,7 @@ def history_with(*names, time_ns=10, **more):
 @pytest.mark.fuse
 def test_capsize_chooses_no_marked_fault():
     assert faults_where(lambda facts: facts.caveat is not None) == MARKED
-    hunted, _ = list_default_faults(plan_run(RunConfig(seed=1, faults=(DEFAULT,))), LocalBackend("t", disk="fuse"))
+    hunted, _ = list_default_faults(plan_run(RunConfig(seed=1, faults=(DEFAULT,))).on(LocalBackend("t", disk="fuse")))
     assert {"power-loss:all", "full-disk"} <= set(hunted)
     groups = [hunted, *DEFAULT_FAULTS, *INFREQUENT_FAULTS, *SLOW_FAULTS]
     for run in DEFAULT_RUNS.values():

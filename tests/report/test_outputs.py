@@ -21,8 +21,8 @@ from capsize.report.ci_result import Result
 from capsize.report.github_summary import markdown
 from capsize.report.junit import junit_xml
 from capsize.run import runner
+from capsize.run.plan.facts import OWN_CLIENTS_ONLY
 from capsize.run.plan.planner import CreatedCluster, RunPlan, plan_for_backend
-from capsize.run.plan.requirements import OWN_CLIENTS_ONLY
 from capsize.suite.testbeds.simulated import simulated_testbed
 from capsize.suite.trial import read_trial
 from capsize.workloads import WORKLOADS

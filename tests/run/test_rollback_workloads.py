@@ -5,12 +5,13 @@ from generated_tests import space_of, swarm
 
 from capsize.config import RunConfig
 from capsize.errors import Refused
-from capsize.run.plan.planner import plan_run, takes_rollbacks
+from capsize.run.plan.facts import workload_of
+from capsize.run.plan.planner import plan_run
 
 
 @pytest.mark.parametrize("workload", ["register", "kv", "set", "append", "bank", "txn-append", "txn-register"])
 def test_the_usual_workloads_take_rollbacks(workload: str) -> None:
-    assert takes_rollbacks(RunConfig(seed=1, system="raft", workload=workload))
+    assert workload_of(RunConfig(seed=1, system="raft", workload=workload)).takes_rollbacks()
 
 
 @pytest.mark.parametrize("fault", ["restore", "recover-quorum"])

@@ -31,7 +31,6 @@ from capsize.run.plan.planner import (
     RunPlan,
     check_backend,
     plan_for_backend,
-    plan_for_ready_cluster,
     plan_run,
 )
 from capsize.run.runner import Finished, run
@@ -361,7 +360,7 @@ def test_a_run_writes_its_schedule_once(tmp_path: Path, monkeypatch: pytest.Monk
 def test_the_config_of_a_default_run_repeats_that_run(system: str, seed: int) -> None:
     def plan(config: RunConfig) -> RunPlan:
         backend = cluster_of(World(), FakeSystem()).backend
-        return plan_for_ready_cluster(plan_for_backend(plan_run(config), backend))
+        return plan_for_backend(plan_run(config), backend)
 
     first = plan(RunConfig(seed=seed, system=system))
     assert first.config.has_default_faults, "only such a run simulates the library"

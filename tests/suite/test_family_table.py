@@ -1,5 +1,6 @@
 """A default campaign schedules every family of faults that a system supports, and its table says what landed."""
 
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -32,7 +33,7 @@ def test_a_default_campaign_schedules_every_supported_family_but_damaged_files(s
     runs = len(DEFAULT_RUNS)
     configs = matrix(RunConfig(seed=1), systems=[system], workloads=["register"], faults=[(DEFAULT,)], runs=runs)
     plans = [plan_for_backend(plan_run(config), BACKEND) for config in configs]
-    supported = {family for family, why in explain_families(plans[0], BACKEND, {}).items() if why is None}
+    supported = {family for family, why in explain_families(plans[0]).items() if why is None}
     steps = [step for plan in plans for step in plan.schedule.steps]
     # No step at a crash point is required, because a server may write no file.
     scheduled = {family_of(step.kind) for step in steps if not step.optional or step.is_at_crash_point}
@@ -41,7 +42,7 @@ def test_a_default_campaign_schedules_every_supported_family_but_damaged_files(s
 
 def test_the_table_sums_what_landed_and_says_what_the_rest_needs(tmp_path: Path) -> None:
     config = RunConfig(seed=1, system="fake_cluster:FakeSystem")
-    families = explain_families(plan_run(config), BACKEND, {"clock": "it is linked statically"})
+    families = explain_families(replace(plan_run(config).on(BACKEND), refused={"clock": "it is linked statically"}))
     landed = {"kill-leader": 2, "kill-again": 1, "kill:long": 1, "partition": 0}
     faults = {name: {"intended": 2, "landed": times, "skipped": 0, "failed": 0} for name, times in landed.items()}
     verdict = Verdict("run", {}, figures={"health": {"faults": faults}})

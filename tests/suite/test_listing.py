@@ -23,13 +23,12 @@ from capsize.nemesis.scenario import QUEUE, SCENARIOS, Scenario
 from capsize.nemesis.schedule import parse
 from capsize.run.plan.planner import (
     RunPlan,
-    explain_unavailable,
     plan_for_backend,
-    plan_for_ready_cluster,
     plan_for_running_servers,
     plan_run,
 )
 from capsize.run.plan.setup import LastCheck, Setup
+from capsize.run.plan.why_not import why_not
 from capsize.suite.listing import Listing
 
 POWER_LOSSES = ("power-loss:renames", "power-loss:all")
@@ -44,7 +43,7 @@ def config_of(words):
 def planned(words="", able=EVERYTHING, setup=None) -> RunPlan:
     """Return the plan of one cluster: for the default faults, or for all that is named."""
     plan = plan_run(config_of(words), setup)
-    return plan_for_ready_cluster(plan_for_backend(plan, cluster_of(World(), plan.system, able).backend))
+    return plan_for_backend(plan, cluster_of(World(), plan.system, able).backend)
 
 
 def listing(words="", able=EVERYTHING):
@@ -178,7 +177,7 @@ def test_an_adapter_keeps_its_own_faults_after_the_scenarios() -> None:
         ("--skip-faults power-loss:all", "restart:power", "--skip-faults names power-loss:all"),
         ("--skip-faults one-way", "old-leader:deaf", "--skip-faults names one-way"),
         ("--skip-faults kill-all", "restart:slow-disk", "--skip-faults names kill-all"),
-        ("--quorum keep", "failing-disk", "it takes the quorum"),
+        ("--quorum keep", "failing-disk", "it always takes the quorum"),
         ("--workload bank", "resent-commands", "needs objects"),
     ],
 )
@@ -230,7 +229,7 @@ def test_a_plain_list_of_default_faults_allows_only_the_scenarios_that_rest_on_t
 def test_no_scenario_delays_messages_if_that_is_skipped(skipped: str) -> None:
     plan = planned(f"--skip-faults {skipped}")
     assert "lost-tail:figure-8" in obstacles(f"--skip-faults {skipped}")
-    assert explain_unavailable("shape", plan, cluster_of(World(), plan.system, EVERYTHING).backend)
+    assert why_not("shape", plan)
 
 
 @pytest.mark.parametrize(
@@ -272,9 +271,9 @@ def test_a_cluster_that_shows_several_groups_keeps_all_its_faults(monkeypatch, h
     monkeypatch.setattr(load("raft"), "capabilities", lambda self: hooks)
     plan = planned()
     cluster = cluster_of(World(), plan.system, EVERYTHING)
-    assert plan_for_running_servers(plan, cluster) == plan
+    assert plan_for_running_servers(plan, cluster).schedule is plan.schedule
     cluster.groups.hear("n1", NodeStatus("n1", groups={name: GroupStatus("n1") for name in ("a", "b")}))
-    plan = plan_for_ready_cluster(plan_for_running_servers(plan, cluster))
+    plan = plan_for_running_servers(plan, cluster)
     with nullcontext() if has_hook else pytest.raises(Refused, match="the hook group_of"):
         plan_for_running_servers(planned("--faults restart", setup=Setup(is_chosen=True)), cluster)
     assert set(plan.fault_names) == {*planned("--workload bank").fault_names, *(() if has_hook else POWER_LOSSES)}

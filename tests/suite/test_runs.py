@@ -76,6 +76,18 @@ def test_a_run_whose_tests_are_mostly_missed_is_unknown(capsize, monkeypatch):
     assert answer["axes"]["coverage"]["because"] == ["2 of the 3 tests that apply were missed"]
 
 
+def test_a_workload_that_does_not_work_is_tried_only_once(capsize, monkeypatch):
+    tests, tried = ScriptedTests(monkeypatch), []
+    unusable = {"append": "no append succeeded", "large": "no write succeeded"}
+    monkeypatch.setattr(
+        "capsize.suite.playing.find_unusable",
+        lambda _, names, __: tried.extend(names) or {names[0]: unusable[names[0]]},
+    )
+    large = "follower/killed/commands/large/plain/leads"
+    answer = results(capsize(f"run -k restart -k large-snapshot -k {large} --json")[1])
+    assert (tried, len(tests.tries), list(answer.values()).count("skipped")) == (["large"], 2, 1)
+
+
 def test_a_hidden_state_is_tried_again_with_fewer_snapshots_and_another_seed(capsize, monkeypatch):
     tests = ScriptedTests(monkeypatch, {"new-leader": ["hidden", "passed"]})
     assert results(capsize("run -k new-leader --json")[1]) == {"new-leader": "passed"}

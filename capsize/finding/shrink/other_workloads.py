@@ -4,8 +4,7 @@ from collections.abc import Collection
 from dataclasses import replace
 
 from capsize.config import RunConfig
-from capsize.run.plan.planner import list_default_workloads, plan_run
-from capsize.workloads.framework.workload import Workload
+from capsize.run.plan.facts import list_default_workloads, workload_of
 
 
 def other_workloads(config: RunConfig, witness: Collection[str]) -> list[str]:
@@ -19,11 +18,7 @@ def other_workloads(config: RunConfig, witness: Collection[str]) -> list[str]:
     usual = list_default_workloads(config)
     if config.workload not in usual:  # then the adapter's list is no guide, as for a Maelstrom program
         return []
-
-    def workload(name: str) -> Workload:
-        return plan_run(replace(config, workload=name)).workload
-
-    occasional = set(witness) - workload(config.workload).needs
-    others = {name: workload(name) for name in usual if name != config.workload}
+    occasional = set(witness) - workload_of(config).needs
+    others = {name: workload_of(config, name) for name in usual if name != config.workload}
     names = [name for name, other in others.items() if other.model is not None and ":" not in name]
     return sorted(names, key=lambda name: occasional.isdisjoint(others[name].needs))

@@ -19,7 +19,6 @@ from capsize.history import store
 from capsize.history.clock import wall_offset_ns
 from capsize.history.versions import VERSIONS
 from capsize.masking import add_workload_source
-from capsize.nemesis.faults import FAULTS
 from capsize.nemesis.schedule import Schedule
 from capsize.run.evidence.removal import dump_logs
 from capsize.run.monitors.machine_watch import is_full
@@ -29,7 +28,6 @@ from capsize.run.plan.missing_hooks import is_users_own, missing_hooks, needs_ch
 from capsize.run.plan.planner import RunPlan
 from capsize.run.plan.possible_faults import build_simulate_command, explain_families, list_possible_faults
 from capsize.run.plan.rare_states import find_unreached, list_reachable_states
-from capsize.run.plan.requirements import refused_while_running
 from capsize.run.plan.setup import LastCheck
 from capsize.run.plan.upgrade import option_value
 from capsize.workloads import Workload
@@ -92,7 +90,6 @@ class RunRecord:
             nodes=[node.name for node in cluster.nodes],
             traces={node.name: list(system.traces(node)) for node in cluster.nodes},
             not_collected=None,
-            possible=list_possible_faults(plan, backend),
             library="" if plan.setup.is_chosen else build_simulate_command(plan),
             program=tested_program(system),
             upgraded=_describe_upgraded(plan),
@@ -101,14 +98,12 @@ class RunRecord:
 
     def add_running_servers(self, plan: RunPlan, cluster: Cluster) -> None:
         """Add what only the running servers show: their release, and what cannot be tested after all."""
-        reasons = refused_while_running(cluster)
-        refused = reasons.keys()
         values: dict[str, Any] = {}
         if plan.default_faults is not None and self.metadata["campaign"]:
-            values["families"] = explain_families(plan, cluster.backend, reasons)
-        values["possible"] = [name for name in self.metadata["possible"] if refused.isdisjoint(FAULTS[name].needs)]
+            values["families"] = explain_families(plan)
+        values["possible"] = list_possible_faults(plan)
         if is_users_own(plan.config.system):
-            groups = missing_hooks(plan.system, cluster.backend.capabilities() - refused)
+            groups = missing_hooks(plan.system, plan.able - plan.refused.keys())
             values["missing_hooks"] = [asdict(group) for group in groups if not needs_changed_code(group)]
         self.update(
             **values,
@@ -136,7 +131,7 @@ class RunRecord:
         }
         problems = cluster.collect(self.nodes_folder)
         if not problems:
-            values["unreached"] = find_unreached(list_reachable_states(plan, cluster.backend), self.folder)
+            values["unreached"] = find_unreached(list_reachable_states(plan), self.folder)
         elif is_full(self.folder):
             problems += self._make_room()
         try:

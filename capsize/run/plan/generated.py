@@ -1,20 +1,21 @@
 """Which generated scenarios are possible in a run."""
 
-from collections.abc import Callable, Hashable
+from collections.abc import Hashable
 from functools import cache
 
-from capsize.cluster.system import System
-from capsize.config import RunConfig
 from capsize.nemesis.parts import PARTS, Combination, PartValue, fair_combinations
 from capsize.nemesis.scenario import built_in_scenario
 from capsize.run.plan.defaults import profile_of
+from capsize.run.plan.facts import Facts
+from capsize.run.plan.why_not import why_not
 
 Need = tuple[str, Hashable]
 """One thing that a scenario needs of its run. Whether it is met does not depend on the others."""
 
 
-def possible_combinations(config: RunConfig, system: System, explain: Callable[[str], str]) -> tuple[Combination, ...]:
-    """Return the generated scenarios that capsize may choose. `explain` says why it may not choose one, by its name."""
+def possible_combinations(facts: Facts) -> tuple[Combination, ...]:
+    """Return the generated scenarios that capsize may choose."""
+    config, system = facts.config, facts.system
     kinds = map(built_in_scenario, (*config.skipped_faults, *profile_of(system).without))
     skipped = {kind.parts for kind in kinds if kind is not None}
     possible: list[Combination] = []
@@ -23,7 +24,7 @@ def possible_combinations(config: RunConfig, system: System, explain: Callable[[
         group = [parts for parts in alike if parts not in skipped]
         if not group or not needs.isdisjoint(unmet) or not group[0].suits(config.nodes):
             continue
-        if needs <= met or not explain(group[0].name):
+        if needs <= met or not why_not(group[0].name, facts):
             met |= needs
             possible += group
         elif len(needs - met) == 1:

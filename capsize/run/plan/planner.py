@@ -1,30 +1,19 @@
-"""Turn a config into everything a run needs. What is impossible is refused here, not five minutes later.
+"""The plan of one test: the facts about its server, and its schedule. What is impossible is refused here.
 
-A plan is completed in three steps, as more becomes known:
-
-    plan_run                 the system and the workload; the faults, if the user named them
-    plan_for_backend         otherwise the default faults that are possible on the backend
-    plan_for_ready_cluster   the faults' targets, because some systems show only now whether they have a leader;
-                             before it, `plan_for_running_servers` drops what the running servers rule out
-
-The step that knows the faults writes the `Recipe`. Each later one builds the schedule from it again.
+The schedule is built as soon as its faults are known: by `plan_run` if the user named them, and otherwise by
+`plan_for_backend`. `plan_for_running_servers` builds another one only if the servers contradict the facts.
 """
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
-from functools import cache
+from dataclasses import dataclass, field, fields, replace
 from pathlib import Path
-from random import Random
 
 from capsize.cluster.backends.backend import Backend
-from capsize.cluster.backends.choose import backend_for, backend_for_run, fallback_backend
+from capsize.cluster.backends.choose import backend_for_run, fallback_backend
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.fetch.platforms import fetch_for
-from capsize.cluster.loading.find import make
-from capsize.cluster.node import names_of
-from capsize.cluster.roles import client_names
 from capsize.cluster.system import System, why_without
-from capsize.config import DEFAULT, RunConfig, is_given
+from capsize.config import RunConfig, is_given
 from capsize.errors import BackendError, Refused, UsageError
 from capsize.history.cluster.fault_table import fault_facts
 from capsize.history.cluster.upgrades import UPGRADES
@@ -35,29 +24,27 @@ from capsize.nemesis.faults.crash_point import AtCrashPoint
 from capsize.nemesis.faults.skip_time import SkipTime
 from capsize.nemesis.faults.upgrade import Upgrade
 from capsize.nemesis.scenario import SCENARIOS, Scenario, built_in_scenario
-from capsize.nemesis.schedule import Schedule, parse, step_of
+from capsize.nemesis.schedule import Schedule, parse
 from capsize.nemesis.target import check_target
 from capsize.nemesis.trigger import BecomesLeader
-from capsize.run.plan import requirements, scenarios, time_faults
-from capsize.run.plan.defaults import DefaultFaults, explain_no_outage, profile_of, resolve_defaults
+from capsize.run.plan import time_faults
+from capsize.run.plan.facts import Facts, facts_of, refused_while_running
+from capsize.run.plan.fairness import contradicts_quorum
 from capsize.run.plan.missing_hooks import join_left_out
 from capsize.run.plan.recipe import Recipe, aim_schedule, at_known_failpoints, build_schedule
 from capsize.run.plan.run_recipes import default_recipe, named_recipe
-from capsize.run.plan.setup import LastCheck, Setup
-from capsize.run.plan.upgrade import blaming_then, check_upgrades, explain_upgrade, make_upgraded
-from capsize.workloads import WORKLOADS, Workload
-from capsize.workloads.framework import loading
+from capsize.run.plan.scenarios import check_targets
+from capsize.run.plan.setup import LastCheck, Setup, Traits
+from capsize.run.plan.upgrade import blaming_then
+from capsize.run.plan.why_not import explain_no_scenarios, refuse_impossible, why_not
+from capsize.workloads import Workload
 from capsize.workloads.framework.objects import has_objects
 
 
-@dataclass(frozen=True, slots=True)
-class RunPlan:
-    """The parts of one run, all of them checked."""
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RunPlan(Facts):
+    """The parts of one test, all of them checked."""
 
-    config: RunConfig
-    """What the user asked for, with the generated settings. `--faults default` stays: its command repeats the run."""
-    system: System
-    workload: Workload
     schedule: Schedule
     """The schedule for the nemesis; empty until the faults are known."""
     fault_names: tuple[str, ...] = ()
@@ -66,14 +53,8 @@ class RunPlan:
     """What the schedule is built from; None if the user gave a file, or the faults are not known yet."""
     left_out: Mapping[str, str] = field(default_factory=dict[str, str])
     """The default faults that are impossible here, each with the reason."""
-    upgraded: System | None = None
-    """The adapter with the options of `--then`."""
-    default_faults: DefaultFaults | None = None
-    """None if the faults are named. Otherwise only those must land for which a slow cluster left time."""
     chosen_options: Mapping[str, str] = field(default_factory=dict[str, str])
     """The options whose values capsize chose instead of the adapter's defaults."""
-    has_groups: bool = False
-    """Whether the running cluster has shown several Raft groups."""
     setup: Setup = field(default_factory=Setup)
 
     @property
@@ -113,27 +94,20 @@ def plan_run(config: RunConfig, setup: Setup | None = None) -> RunPlan:
 
     Default faults are chosen later, by `plan_for_backend`: they depend on the backend.
     """
-    given_options = config.options
-    config, default_faults = resolve_defaults(config, supports_workload)
-    system = make(config.system, config.options)
-    upgraded = make_upgraded(config, system)
-    config = replace(config, backend=backend_for(system, config.backend))
-    if system.rejoin_s and not is_given(config, "recovery_timeout_s"):
-        config = replace(config, recovery_timeout_s=config.recovery_timeout_s + system.rejoin_s)
-    client_nodes = client_names(system.roles, names_of(config.nodes))
-    workload = loading.make(config.workload, config.seed, max(1, len(client_nodes)) * config.concurrency)
-    workload.clients_per_node = config.concurrency
-    workload.skip_operations(config.skip_operations)
-    requirements.check_system(config, system, workload)
-    plan = RunPlan(config, workload.fit(system), workload, Schedule((), config.seed), config.faults)
-    chosen_options = {name: value for name, value in config.options.items() if name not in given_options}
-    plan = replace(plan, upgraded=upgraded, default_faults=default_faults, chosen_options=chosen_options)
-    plan = replace(plan, setup=setup or Setup())
+    facts, given_options = facts_of(config), config.options
+    config = facts.config
+    plan = RunPlan(
+        **{item.name: getattr(facts, item.name) for item in fields(facts)},
+        schedule=Schedule((), config.seed),
+        fault_names=config.faults,
+        chosen_options={name: value for name, value in config.options.items() if name not in given_options},
+        setup=setup or Setup(),
+    )
     if config.schedule:
         text = read_given(Path(config.schedule), "--schedule")
-        given = parse(text, where=config.schedule, nodes=_node_names(plan))
+        given = parse(text, where=config.schedule, nodes=plan.node_names)
         plan = _validate(replace(plan, schedule=at_known_failpoints(given, plan.system)))
-    elif default_faults is None:
+    elif plan.default_faults is None:
         plan = _build(plan, named_recipe(config, plan.system, choose(config.faults or ("none",))))
     if config.disk == "auto" and "fuse" in plan.needs:  # only capsize's own file system can do these faults
         return replace(plan, config=replace(plan.config, disk="fuse"))
@@ -143,7 +117,14 @@ def plan_run(config: RunConfig, setup: Setup | None = None) -> RunPlan:
 def plan_without_faults(config: RunConfig, system: System, workload: Workload) -> RunPlan:
     """Return the plan for a cluster that code drives. It refuses no system: `system` must have its clients already."""
     config = replace(config, faults=("none",))
-    plan = RunPlan(config, system, workload, Schedule((), config.seed), setup=Setup(last_checks=frozenset()))
+    plan = RunPlan(
+        config=config,
+        system=system,
+        workload=workload,
+        hooks=system.capabilities(),
+        schedule=Schedule((), config.seed),
+        setup=Setup(last_checks=frozenset()),
+    )
     return _build(plan, named_recipe(config, system, choose(config.faults)))
 
 
@@ -154,68 +135,50 @@ def plan_for_backend(plan: RunPlan, backend: Backend) -> RunPlan:
     """
     if plan.default_faults is None:
         check_backend(plan, backend)
-        return plan
-    return _plan_defaults(plan, backend)
+        return plan.on(backend)
+    return _plan_defaults(replace(plan.on(backend), hooks=plan.system.capabilities()))  # the system is built now
 
 
 def check_backend(plan: RunPlan, backend: Backend) -> None:
     """Raise as `plan_for_backend`, before the system is downloaded or a host is made. Builds no schedule."""
+    plan = plan.on(backend)
     if plan.default_faults is None:
-        _refuse_unplayable(plan, backend)
-        requirements.check_backend(plan.config, plan.system, plan.schedule, backend)
+        _refuse_unplayable(plan)
+        refuse_impossible(plan.schedule.steps, plan)
     else:
-        names, _ = _choose_default_faults(plan, backend)
-        requirements.check_pattern(plan.config, choose(names))
+        _check_pattern(plan.config, choose(_choose_default_faults(plan)[0]))
 
 
-def _plan_defaults(plan: RunPlan, backend: Backend) -> RunPlan:
+def _plan_defaults(plan: RunPlan) -> RunPlan:
     """Return the plan with the random faults of a default run."""
-    names, left_out = _choose_default_faults(plan, backend)
-    playable = sum(not explain_unplayable(name, plan, backend) for name in SCENARIOS)
+    names, left_out = _choose_default_faults(plan)
+    playable = sum(not why_not(name, plan) for name in SCENARIOS)
     is_covered = 2 * playable >= len(SCENARIOS) and not plan.has_groups and has_objects(plan.workload)
     recipe = default_recipe(plan.config, plan.system, plan.workload, choose(names), is_covered=is_covered)
     return _build(replace(plan, fault_names=names, left_out=left_out), recipe)
 
 
-def _refuse_unplayable(plan: RunPlan, backend: Backend) -> None:
+def _refuse_unplayable(plan: RunPlan) -> None:
     """Raise Refused if capsize chose a scenario that the hosts or the running servers rule out."""
     for name in plan.config.faults if plan.setup.is_chosen and not plan.config.schedule else ():
-        if built_in_scenario(name) and (reason := explain_unplayable(name, plan, backend)):
+        if built_in_scenario(name) and (reason := why_not(name, plan)):
             raise Refused(reason)
 
 
-def explain_unplayable(name: str, plan: RunPlan, backend: Backend) -> str:
-    """Return why capsize does not choose one of its scenarios here; "" if it may."""
-    kind, config = built_in_scenario(name), plan.config
-    assert kind is not None, name
-    return (
-        _explain_no_scenarios(plan)
-        or scenarios.explain_wrong_workload(kind, config, plan.workload)
-        or scenarios.explain_impossible_scenario(kind, config, plan.system, backend)
-        or scenarios.explain_unwanted_scenario(kind, config, plan.system, obeys_list=True)
-    )
-
-
-def _explain_no_scenarios(plan: RunPlan) -> str:
-    if plan.has_groups and not (has_objects(plan.workload) and "group_of" in plan.system.capabilities()):
-        return "with several Raft groups, it needs a workload with objects, and the hook group_of"
-    return ""
-
-
-def _choose_default_faults(plan: RunPlan, backend: Backend) -> tuple[tuple[str, ...], dict[str, str]]:
-    """Return the default faults for this backend, and why others are left out. Raises Refused if there is none."""
+def _choose_default_faults(plan: Facts) -> tuple[tuple[str, ...], dict[str, str]]:
+    """Return the default faults, and why others are left out. Raises Refused if there is none."""
     faults = plan.default_faults
     assert faults is not None
-    further = faults.without_scenarios if _explain_no_scenarios(plan) else ()
-    chosen, left_out = _choose_possible([*faults.groups, *further], plan, backend)
+    further = faults.without_scenarios if explain_no_scenarios(plan) else ()
+    chosen, left_out = _choose_possible([*faults.groups, *further], plan)
     if all(find(name).is_outage or issubclass(find(name), AtCrashPoint) for name in chosen):
         outages = [(name,) for name in chosen]
-        chosen, left_out = _choose_possible([*faults.fallback, *outages], plan, backend)
+        chosen, left_out = _choose_possible([*faults.fallback, *outages], plan)
     if time_faults.timer_lengths_s(plan.workload) and SkipTime.word not in chosen:
-        skips, no_skips = _choose_possible([(SkipTime.word,)], plan, backend)
+        skips, no_skips = _choose_possible([(SkipTime.word,)], plan)
         chosen, left_out = (*chosen, *skips), left_out | no_skips
     if plan.upgraded is not None:
-        if reason := explain_impossible(Upgrade.word, plan, backend):
+        if reason := why_not(Upgrade.word, plan, is_named=True):
             raise Refused(f"--then: {Upgrade.word} {reason}")
         chosen = (*chosen, Upgrade.word)
     if not chosen:
@@ -224,15 +187,13 @@ def _choose_default_faults(plan: RunPlan, backend: Backend) -> tuple[tuple[str, 
     return chosen, left_out
 
 
-def _choose_possible(
-    groups: Sequence[tuple[str, ...]], plan: RunPlan, backend: Backend
-) -> tuple[tuple[str, ...], dict[str, str]]:
+def _choose_possible(groups: Sequence[tuple[str, ...]], facts: Facts) -> tuple[tuple[str, ...], dict[str, str]]:
     """Return the first possible fault of each group, and why the first one of a group is impossible."""
     chosen: list[str] = []
     left_out: dict[str, str] = {}
     for names in groups:
         for name in names:
-            reason = why_left_out(name, plan, backend)
+            reason = why_not(name, facts)
             if not reason:
                 chosen.append(name)
                 break
@@ -291,62 +252,7 @@ def prepare_system(system: System, backend: Backend) -> None:
         system.provenance.require_fit(backend.platform)
 
 
-def explain_impossible(name: str, plan: RunPlan, backend: Backend, *, is_default: bool = False) -> str:
-    """Return why a fault is impossible here, in any of its variants; "" if it is possible."""
-    kinds = choose((name,))
-    schedule = aim_schedule(_example_schedule(kinds[0]), kinds, plan.system)
-    config, system = plan.config, plan.system
-    lacks = {  # each answer takes a call of the adapter
-        needs: requirements.explain_backend(config, system, step, backend, is_default=is_default)
-        for needs, step in {step.needs: step for step in schedule.steps}.items()
-    }
-    for step in schedule.steps:
-        reason = (
-            requirements.explain_size(config, step)
-            or requirements.explain_hooks(config, system, step)
-            or explain_upgrade(system, plan.upgraded, step)
-            or requirements.explain_rollback(config, plan.workload, step)
-            or lacks[step.needs]
-        )
-        if reason:
-            return reason
-        if step.role is not None and step.role not in system.roles:
-            return f"needs the role {step.role}, which {config.system} does not have"
-        if (place := requirements.unknown_failpoint(system, step)) is not None:
-            return f"needs the failpoint {place}, which {config.system} does not have"
-    return ""
-
-
-@cache
-def _example_schedule(kind: type[Fault]) -> Schedule:
-    examples = enumerate(kind.examples())
-    return Schedule(tuple(step_of(kind, Random(nth), nth, 0.0, 1.0, fault) for nth, fault in examples), 0)
-
-
-def supports_workload(config: RunConfig) -> bool:
-    """Return whether, according to its adapter, the system has the operations of the workload."""
-    try:
-        plan = plan_run(replace(config, faults=()))
-    except Refused:
-        return False
-    return bool(plan.system.isolation) or "txn" not in plan.workload.needs
-
-
-def takes_rollbacks(config: RunConfig) -> bool:
-    """Return whether the workload can be checked after a restore or a forced recovery. Raises as `plan_run`."""
-    return plan_run(replace(config, faults=(), schedule="")).workload.takes_rollbacks()
-
-
-def list_default_workloads(config: RunConfig) -> tuple[str, ...]:
-    """Return the workloads to test this system with if the user names none. Raises as `plan_run` if there is none."""
-    named = make(config.system, config.options).workloads
-    possible = tuple(name for name in named or WORKLOADS if supports_workload(replace(config, workload=name)))
-    if not possible:
-        plan_run(replace(config, faults=(DEFAULT,)))  # raises the reason
-    return possible
-
-
-def list_default_faults(plan: RunPlan, backend: Backend) -> tuple[tuple[str, ...], tuple[str, ...]]:
+def list_default_faults(plan: Facts) -> tuple[tuple[str, ...], tuple[str, ...]]:
     """Return the faults that may be injected without being named, and why the others may not, each reason once.
 
     Faults with a `caveat` are never among them, nor are long outages: a hunt varies the durations of all
@@ -355,49 +261,16 @@ def list_default_faults(plan: RunPlan, backend: Backend) -> tuple[tuple[str, ...
     names = [name for name, fault in FAULTS.items() if fault_facts(name).caveat is None and not fault.is_outage]
     if plan.upgraded is None:
         names = [name for name in names if name not in UPGRADES]
-    reasons = {name: why_left_out(name, plan, backend) for name in names}
+    reasons = {name: why_not(name, plan) for name in names}
     left_out = tuple(join_left_out({name: reason for name, reason in reasons.items() if reason}, plan.system))
     if all(reasons.values()):
         raise Refused(f"--faults: no fault is possible: {'; '.join(left_out)}")
     return tuple(name for name in names if not reasons[name]), left_out
 
 
-def explain_left_out(name: str, plan: RunPlan, backend: Backend) -> str:
-    """Return `why_left_out` as a sentence that names the fault; "" if it can be a default fault."""
-    reason = why_left_out(name, plan, backend)
-    return reason and f"{name}: {reason}"
-
-
-def why_left_out(name: str, plan: RunPlan, backend: Backend) -> str:
-    """Return why a fault is no default fault here: it is impossible or unfair; "" if it can be one."""
-    (kind,) = choose((name,))
-    reasons = [requirements.explain_unfair(fault, plan.system) for fault in kind.examples()]
-    if requirements.contradicts_quorum(plan.config.pattern, kind):
-        return "it always takes the quorum, and --quorum is keep"
-    if name in profile_of(plan.system).without:
-        return "default_faults.without names it"
-    if name in plan.config.skipped_faults:
-        return "--skip-faults names it"
-    if kind.is_outage and (reason := explain_no_outage(plan.config, plan.system)):
-        return reason
-    is_unfair = all(reasons) and name not in UPGRADES  # the user asked for them with --then
-    if reason := reasons[0] if is_unfair else explain_impossible(name, plan, backend, is_default=True):
-        return reason
-    return time_faults.why_not_chosen(kind, plan.config, plan.system, plan.workload, backend)
-
-
-def explain_unavailable(name: str, plan: RunPlan, backend: Backend) -> str:
-    """Return why a scenario must do without a fault that it could use; "" if it may inject it."""
-    if reason := explain_left_out(name, plan, backend):
-        return reason
-    if scenarios.name_in(name, (*plan.config.skipped_faults, *profile_of(plan.system).without)):
-        return f"{name}: it is left out by another name"
-    return scenarios.explain_unlisted(name, plan.system) if plan.setup.is_chosen else ""
-
-
 def _build(plan: RunPlan, recipe: Recipe) -> RunPlan:
     """Return the plan with the schedule for this recipe, and for the system as it is now."""
-    requirements.check_pattern(plan.config, recipe.kinds)
+    _check_pattern(plan.config, recipe.kinds)
     schedule = build_schedule(recipe, plan.config, plan.system, plan.workload)
     is_built_in = bool(recipe.fixed) and all(built_in_scenario(step.kind) for step in recipe.fixed)
     every_node = LastCheck.EVERY_NODE in plan.setup.last_checks and (recipe.is_default or is_built_in)
@@ -405,28 +278,34 @@ def _build(plan: RunPlan, recipe: Recipe) -> RunPlan:
 
 
 def plan_for_running_servers(plan: RunPlan, cluster: Cluster) -> RunPlan:
-    """Return the plan without the default faults of time that do not suit the running servers.
+    """Return the plan for a cluster that is ready: only then some systems show their leader, groups and runtime.
 
-    Raises Refused if the user named such a fault. In a given schedule, its steps are skipped with the reason.
+    Raises Refused if that rules out a named fault. In a given schedule, such steps are skipped with the reason.
     """
-    plan = replace(plan, has_groups=len(cluster.groups.names) > 1)
-    if plan.default_faults is None:
-        _refuse_unplayable(plan, cluster.backend)
-    else:
-        plan = _plan_defaults(plan, cluster.backend)
+    shown = Traits(hooks=plan.system.capabilities(), has_groups=len(cluster.groups.names) > 1)
+    if (shown.hooks, shown.has_groups) != (plan.hooks, plan.has_groups):
+        plan = _plan_again(plan.knowing(shown))
+    refused = refused_while_running(cluster)
     plan = _without_unwanted_skips(plan)
-    kinds = [kind for kind in plan.faults if kind.needs & {"clock", "skip"}]
-    if not kinds:
-        return plan
-    refused = requirements.refused_while_running(cluster)
-    not_allowed = time_faults.why_not_allowed(plan.config, plan.system, plan.workload)
-    if plan.default_faults is not None and "monotonic" in refused and not_allowed:
-        refused.setdefault("clock", not_allowed)
-    reasons = {kind.word: refused[need] for kind in kinds for need in kind.needs & refused.keys()}
-    if reasons and plan.default_faults is None and not plan.setup.is_chosen:
-        name, why = next(iter(reasons.items()))
-        raise Refused(f"--faults: {name}: {why}")
-    return _leave_out(plan, reasons)
+    running, reasons = replace(plan, refused=refused), dict[str, str]()
+    for kind in (kind for kind in plan.faults if kind.needs & {"clock", "skip"}):
+        if plan.default_faults is not None:
+            reasons[kind.word] = why_not(kind.word, running)
+        for need in kind.needs & refused.keys():
+            if plan.default_faults is None and not plan.setup.is_chosen:
+                raise Refused(f"--faults: {kind.word}: {refused[need]}")
+            reasons[kind.word] = refused[need]
+    return replace(_leave_out(plan, {name: why for name, why in reasons.items() if why}), refused=refused)
+
+
+def _plan_again(plan: RunPlan) -> RunPlan:
+    if plan.default_faults is not None:
+        return _plan_defaults(plan)
+    _refuse_unplayable(plan)
+    if not plan.config.schedule:
+        assert plan.recipe is not None
+        return _build(plan, plan.recipe)
+    return _validate(plan if "status" in plan.hooks else _drop_leader_faults(plan))
 
 
 def _without_unwanted_skips(plan: RunPlan) -> RunPlan:
@@ -438,25 +317,10 @@ def _without_unwanted_skips(plan: RunPlan) -> RunPlan:
 
 
 def _leave_out(plan: RunPlan, reasons: Mapping[str, str]) -> RunPlan:
-    """Return the plan without these kinds of faults."""
-    return replace(
-        plan,
-        fault_names=tuple(name for name in plan.fault_names if name not in reasons),
-        recipe=None if plan.recipe is None else plan.recipe.without(reasons),
-        schedule=plan.schedule.only([step for step in plan.schedule.steps if step.kind not in reasons]),
-        left_out={**plan.left_out, **reasons},
-    )
-
-
-def plan_for_ready_cluster(plan: RunPlan) -> RunPlan:
-    """Return the plan for a cluster that is ready: some systems show only then whether they have a leader.
-
-    Raises Refused if a fault that was named needs one, or each step of a schedule that was given.
-    """
-    if not plan.config.schedule:
-        assert plan.recipe is not None, "plan_for_backend chooses the default faults first"
-        return _build(plan, plan.recipe)
-    return _validate(plan if "status" in plan.system.capabilities() else _drop_leader_faults(plan))
+    """Return the plan without these kinds of random faults."""
+    names = tuple(name for name in plan.fault_names if name not in reasons)
+    plan = replace(plan, fault_names=names, left_out={**plan.left_out, **reasons})
+    return _build(plan, plan.recipe.without(reasons)) if reasons and plan.recipe is not None else plan
 
 
 def _drop_leader_faults(plan: RunPlan) -> RunPlan:
@@ -478,23 +342,33 @@ def _drop_leader_faults(plan: RunPlan) -> RunPlan:
 
 
 def _validate(plan: RunPlan) -> RunPlan:
-    """Return the plan. Raises Refused for a fault that this system or this number of nodes rules out anywhere."""
+    """Return the plan. Raises Refused or UsageError for a step that the facts rule out."""
     for step in plan.schedule.steps:
-        check_target(step.fault.target, _node_names(plan))
-        if step.role is not None and step.role not in plan.system.roles:
-            known = ", ".join(plan.system.roles) or "none"
-            raise UsageError(f"{step.kind}: unknown role {step.role!r}; {plan.system.name} has {known}")
-        if reason := requirements.explain_size(plan.config, step):
-            raise requirements.refusal(plan.config, step, reason)
-    requirements.check_hooks(plan.config, plan.system, plan.schedule)
-    check_upgrades(plan.config, plan.system, plan.upgraded, plan.schedule)
-    for step in plan.schedule.steps:
-        if reason := requirements.explain_rollback(plan.config, plan.workload, step):
-            raise requirements.refusal(plan.config, step, reason)
-    requirements.check_clocks(plan.schedule)
-    scenarios.check_steps(plan.config, plan.workload, plan.schedule, _node_names(plan))
+        check_target(step.fault.target, plan.node_names)
+    refuse_impossible(plan.schedule.steps, plan)
+    _check_clocks(plan.schedule)
+    check_targets(plan.config, plan.schedule, plan.node_names)
     return plan
 
 
-def _node_names(plan: RunPlan) -> list[str]:
-    return list(plan.system.node_names) or names_of(plan.config.nodes, plan.system.first_node)
+def _check_pattern(config: RunConfig, faults: Sequence[type[Fault]]) -> None:
+    """Raise UsageError if settings of the schedule contradict each other."""
+    pattern = config.pattern
+    if faults and pattern.quiet_start >= config.time_limit_s and is_given(pattern, "quiet_start"):
+        quiet_s, all_s = pattern.quiet_start, config.time_limit_s
+        raise UsageError(f"--quiet-start: {quiet_s:g} s leaves no time for faults; --time-limit is {all_s:g}")
+    for fault in faults:
+        if contradicts_quorum(pattern, fault):
+            raise UsageError(f"--quorum: keep and --faults {fault.word} exclude each other: it always takes the quorum")
+
+
+def _check_clocks(schedule: Schedule) -> None:
+    """Raise Refused if one fault changes a process's timers and another must leave them alone."""
+    clocks = [step for step in schedule.steps if step.fault.needs & {"clock", "skip"}]
+    timers = [step for step in clocks if "monotonic" in step.fault.needs]
+    wall_clocks = [step for step in clocks if "monotonic" not in step.fault.needs]
+    if timers and wall_clocks:
+        raise Refused(
+            f"--faults: {timers[0].kind} and {wall_clocks[0].kind} cannot be in one run: whether a process's timers "
+            "follow its wall clock is fixed when it starts"
+        )

@@ -10,19 +10,19 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
-from capsize.cluster.backends.backend import Backend
 from capsize.cluster.system import RareState
 from capsize.history.store import HISTORY
-from capsize.run.plan.planner import RunPlan, explain_left_out
+from capsize.run.plan.facts import Facts
+from capsize.run.plan.why_not import why_not
 from capsize.trace.logs.stream import read_parts
 
 
-def list_reachable_states(plan: RunPlan, backend: Backend) -> Mapping[str, RareState]:
+def list_reachable_states(plan: Facts) -> Mapping[str, RareState]:
     """Return the rare states of the system that can be reached here without faults that are unfair to it."""
     return {
         name: state
         for name, state in plan.system.states.items()
-        if not any(explain_left_out(fault, plan, backend) for fault in state.faults)
+        if not any(why_not(fault, plan) for fault in state.faults)
     }
 
 

@@ -17,9 +17,8 @@ from capsize.nemesis.target import asks_for_status
 from capsize.nemesis.trigger import BecomesLeader, Serving
 from capsize.run.plan import time_faults
 from capsize.run.plan.crash_points import fit_crashes
+from capsize.run.plan.fairness import explain_unfair, explain_unwanted
 from capsize.run.plan.membership_overlaps import add_membership_overlaps, aim_at_founder
-from capsize.run.plan.requirements import explain_unfair
-from capsize.run.plan.scenarios import explain_unwanted_scenario
 from capsize.run.plan.triggered_faults import add_triggered_faults
 from capsize.workloads import Workload
 
@@ -110,7 +109,7 @@ def _generate(recipe: Recipe, config: RunConfig) -> Schedule:
 
 def _is_fair(fault: Fault, config: RunConfig, system: System) -> bool:
     if isinstance(fault, Scenario):
-        return not explain_unwanted_scenario(type(fault), config, system)
+        return not explain_unwanted(type(fault), config, system)
     return not explain_unfair(fault, system)
 
 

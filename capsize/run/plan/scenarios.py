@@ -1,23 +1,16 @@
-"""Which scenarios a run may play, and their steps."""
+"""The steps that play scenarios, and the workloads and targets that suit them."""
 
 import math
 from collections.abc import Collection, Sequence
 from dataclasses import replace
 from random import Random
 
-from capsize.cluster.backends.backend import Backend
-from capsize.cluster.request_ids import NEEDS_REQUEST_IDS
-from capsize.cluster.system import OPTIONAL, System
-from capsize.config import FaultProfile, RunConfig, SchedulePattern
-from capsize.errors import Refused, UsageError
-from capsize.history.cluster.fault_table import fault_facts
+from capsize.config import RunConfig, SchedulePattern
+from capsize.errors import UsageError
 from capsize.nemesis.fault import Fault
-from capsize.nemesis.faults import FAULTS, fault_names, find
 from capsize.nemesis.scenario import MAX_PLAY_S, QUEUE, Scenario
 from capsize.nemesis.schedule import Schedule, Step
 from capsize.nemesis.step import role_in
-from capsize.run.plan import requirements
-from capsize.run.plan.defaults import profile_of
 from capsize.workloads import Workload
 from capsize.workloads.framework.objects import has_objects
 from capsize.workloads.framework.spec_workload import SpecWorkload
@@ -29,10 +22,6 @@ SHORTEST_PLAY_S = 1.0
 """No scenario takes less time than this, which limits how many steps are worth generating."""
 SUBJECTS = ("one", "recovered")
 """The targets that any scenario takes."""
-OTHER_NAMES = {"shape": ("delay",)}
-"""Scenarios shape links only to delay messages, so skipping either fault stops that."""
-AMOUNTS_TO = {"restart:power": ("power-loss:all",)}
-"""A scenario can do without these faults, but then does much the same in another way. So skipping them skips it."""
 
 
 def split_kinds(kinds: Sequence[type[Fault]]) -> tuple[tuple[type[Scenario], ...], tuple[type[Fault], ...]]:
@@ -75,15 +64,13 @@ def explain_wrong_workload(kind: type[Scenario], config: RunConfig, workload: Wo
     return ""
 
 
-def check_steps(config: RunConfig, workload: Workload, schedule: Schedule, nodes: Collection[str]) -> None:
-    """Raise Refused for a scenario that does not suit the workload, and UsageError for an ignored target."""
+def check_targets(config: RunConfig, schedule: Schedule, nodes: Collection[str]) -> None:
+    """Raise UsageError for a target that a scenario would ignore."""
     flag = "--schedule" if config.schedule else "--faults"
     for step in schedule.steps:
         if not isinstance(step.fault, Scenario):
             continue
         kind, target = type(step.fault), step.fault.target
-        if reason := explain_wrong_workload(kind, config, workload):
-            raise Refused(f"{flag}: {step.kind} {reason}")
         names = [target] if isinstance(target, str) else list(target)
         roles = [kind.about] if kind.function is None else ["follower", "leader"]
         takes_name = roles[0] in ("follower", "leader")
@@ -93,67 +80,3 @@ def check_steps(config: RunConfig, workload: Workload, schedule: Schedule, nodes
         raise UsageError(
             f"{flag}: the scenario {step.kind} would ignore the target {', '.join(names)}; expected {expected}"
         )
-
-
-def explain_impossible_scenario(kind: type[Scenario], config: RunConfig, system: System, backend: Backend) -> str:
-    """Return what the cluster lacks for a scenario; "" if it lacks nothing.
-
-    The text leaves out the scenario's name, so scenarios that lack the same thing get the same text.
-    """
-    if kind.nodes > config.nodes:
-        return f"needs {kind.nodes} nodes or more; --nodes is {config.nodes}"
-    lacking = kind.hooks - system.capabilities()
-    if missing := [hook for hook in OPTIONAL if hook in lacking]:
-        return f"needs {', '.join(missing)}, which the adapter of {config.system} does not have"
-    if kind.request_ids and not system.deduplicates_requests:
-        return NEEDS_REQUEST_IDS
-    return requirements.explain_backend(config, system, scenario_step(kind), backend, is_default=True)
-
-
-def explain_unwanted_scenario(
-    kind: type[Scenario], config: RunConfig, system: System, *, obeys_list: bool = False
-) -> str:
-    """Return why a scenario is played only if the user names it; "" if capsize may choose it.
-
-    With `obeys_list`, it must rest on the faults of the adapter's plain list of default faults, if there is one.
-    """
-    rests_on = (*kind.faults, "snapshot") if kind.snapshots else kind.faults
-    for name in (kind.word, *rests_on, *AMOUNTS_TO.get(kind.word, ())):
-        named = "it" if name == kind.word else name
-        if name_in(name, profile_of(system).without):
-            return f"default_faults.without names {named}"
-        if name_in(name, config.skipped_faults):
-            return f"--skip-faults names {named}"
-    for name in kind.faults:
-        reasons = [requirements.explain_unfair(fault, system) for fault in FAULTS[name].examples() if system.unfair]
-        if reasons and all(reasons):
-            return reasons[0]
-        if obeys_list and (reason := explain_unlisted(name, system)):
-            return reason
-    if config.pattern.quorum == "keep" and kind.takes_quorum:
-        return "it takes the quorum, and --quorum is keep"
-    return requirements.explain_unfair(kind(), system)
-
-
-def name_in(name: str, given: Collection[str]) -> bool:
-    """Return whether a scenario or one of its faults is among the names that a user has given."""
-    names = set(fault_names(given)) if given else set[str]()
-    return not names.isdisjoint((name, *OTHER_NAMES.get(name, ())))
-
-
-def explain_unlisted(name: str, system: System) -> str:
-    """Return why an adapter's plain list of default faults rules out a fault in scenarios; "" if it does not.
-
-    Such a list replaces all default faults. It allows any fault with the same harm: kill-leader allows kill.
-    """
-    groups = system.default_faults
-    if isinstance(groups, FaultProfile):
-        return ""
-    listed = {_harm_of(find(each).word.partition("@")[0]) for group in groups for each in group}
-    return "" if _harm_of(name) in listed else f"default_faults has no fault like {name}"
-
-
-def _harm_of(name: str) -> tuple[object, ...]:
-    facts = fault_facts(name)
-    transfers, wipes = facts.layer == "request" and facts.transfers, facts.fewer_members and facts.kills
-    return facts.layer, facts.state == "paused", facts.fails_writes, transfers, wipes

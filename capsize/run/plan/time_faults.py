@@ -5,14 +5,15 @@ So do wall-clock faults that only the vDSO makes possible: adapters were written
 """
 
 from dataclasses import replace
+from functools import partial
 
-from capsize.cluster.backends.backend import Backend
 from capsize.cluster.system import LIBFAKETIME, System
 from capsize.config import RunConfig
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults.clock import ClockFault
 from capsize.nemesis.faults.skip_time import SkipTime
 from capsize.nemesis.schedule import Schedule, Step
+from capsize.run.plan.facts import Facts
 from capsize.run.plan.missing_hooks import is_users_own
 from capsize.seed import stream
 from capsize.workloads import Workload
@@ -37,13 +38,13 @@ def why_not_allowed(config: RunConfig, system: System, workload: Workload) -> st
     return "" if config.workload in sound else f"the workload {config.workload} has no timers, and may rely on timeouts"
 
 
-def why_not_chosen(kind: type[Fault], config: RunConfig, system: System, workload: Workload, backend: Backend) -> str:
+def why_not_chosen(kind: type[Fault], facts: Facts) -> str:
     """Return why a possible fault runs only if the user names it; "" if capsize may choose it."""
+    not_allowed = partial(why_not_allowed, facts.config, facts.system, facts.workload)
     if "skip" in kind.needs:
-        return why_not_allowed(config, system, workload) or ("" if "fuse" in backend.capabilities() else NO_DISK_TIMES)
-    if "clock" in kind.needs and ("monotonic" not in backend.capabilities() or _lacks_library(system, backend.name)):
-        return why_not_allowed(config, system, workload)
-    return ""
+        return not_allowed() or ("" if "fuse" in facts.able else NO_DISK_TIMES)
+    has_library = "monotonic" in facts.able - facts.refused.keys() and LIBFAKETIME not in facts.system.unfair
+    return not_allowed() if "clock" in kind.needs and not has_library else ""
 
 
 def _lacks_library(system: System, backend: str) -> bool:

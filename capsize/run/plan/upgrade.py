@@ -12,8 +12,7 @@ from capsize.config import RunConfig
 from capsize.errors import CapsizeError, Refused, UsageError
 from capsize.history.cluster.upgrades import UPGRADES
 from capsize.nemesis.faults.upgrade import Upgrade
-from capsize.nemesis.schedule import Schedule, Step
-from capsize.run.plan.requirements import refusal
+from capsize.nemesis.schedule import Step
 
 
 def make_upgraded(config: RunConfig, system: System) -> System | None:
@@ -72,13 +71,6 @@ def require_upgrade_fault(config: RunConfig) -> None:
     """Raise UsageError if the user gave `--then`, and named faults that would never use it."""
     if config.then and not config.has_default_faults and not config.schedule and not {*UPGRADES} & {*config.faults}:
         raise UsageError(f"--then: no fault uses it; add one: --faults {','.join([Upgrade.word, *config.faults])}")
-
-
-def check_upgrades(config: RunConfig, system: System, upgraded: System | None, schedule: Schedule) -> None:
-    """Raise Refused for an upgrade without `--then`, and for a downgrade that the system does not allow."""
-    for step in schedule.steps:
-        if reason := explain_upgrade(system, upgraded, step):
-            raise refusal(config, step, reason)
 
 
 def explain_upgrade(system: System, upgraded: System | None, step: Step) -> str:

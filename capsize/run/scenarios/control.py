@@ -25,7 +25,8 @@ from capsize.run.clients.sender import Sender
 from capsize.run.cluster_run import ClusterRun
 from capsize.run.evidence.hosts import is_running
 from capsize.run.liveness.last_requests import LastRequests
-from capsize.run.plan.planner import explain_unavailable
+from capsize.run.plan.fairness import explain_unlisted
+from capsize.run.plan.why_not import why_not
 from capsize.run.scenarios.blocks import Blocks, block
 from capsize.run.scenarios.calls_beside import CallsBeside
 from capsize.run.scenarios.manual_nemesis import PREPARED, InjectedFault, ManualNemesis, NotLanded
@@ -288,10 +289,11 @@ class ClusterControl:
         if kind.hooks and self.group not in (None, cluster.main_group):
             return f"{fault}: the adapter's hooks mean the group {cluster.main_group}"
         if fault not in self._obstacles:
-            is_unprepared = bool((kind.needs & PREPARED) - cluster.prepared)
-            self._obstacles[fault] = explain_unavailable(fault, self.run.plan, cluster.backend) or (
-                f"{fault}: the nodes were not started for it" if is_unprepared else ""
-            )
+            plan = self.run.plan
+            reason = why_not(fault, plan) or (explain_unlisted(fault, plan.system) if plan.setup.is_chosen else "")
+            if not reason and (kind.needs & PREPARED) - cluster.prepared:
+                reason = "the nodes were not started for it"
+            self._obstacles[fault] = reason and f"{fault}: {reason}"
         return self._obstacles[fault]
 
     def require(self, condition: object, reason: str, *, snapshots: Literal["more", "fewer"] | None = None) -> None:

@@ -18,11 +18,10 @@ from capsize.nemesis.target import check_target
 from capsize.nemesis.targeting import Record
 from capsize.nemesis.trigger import Failpoint
 from capsize.run.cluster_run import ClusterRun
-from capsize.run.plan import requirements
 from capsize.run.plan.recipe import build_schedule
 from capsize.run.plan.run_recipes import fault_recipe
 from capsize.run.plan.scenarios import split_kinds
-from capsize.run.plan.upgrade import check_upgrades
+from capsize.run.plan.why_not import refuse_impossible
 from capsize.run.scenarios.blocks import Blocks, block, scenario_line
 from capsize.seed import stream
 from capsize.supervisor import SupervisedThread
@@ -319,15 +318,9 @@ class ManualNemesis:
         """Raise Refused if the backend or the system does not support the fault, or the user does not allow it."""
         if isinstance(step.fault, Scenario):
             raise Refused(f"{step.kind} is a scenario; call its function with the session instead")
-        plan, nodes = self._session.plan, len(self._session.cluster.nodes)
         if self._why_forbidden is not None and (reason := self._why_forbidden(step.kind)):
             raise Refused(reason)
-        if step.fault.least_nodes > nodes:
-            raise Refused(f"{step.kind} needs {step.fault.least_nodes} nodes or more; this test has {nodes}")
-        schedule = Schedule((step,), self._seed)
-        requirements.check_hooks(plan.config, plan.system, schedule)
-        check_upgrades(plan.config, plan.system, plan.upgraded, schedule)
-        requirements.check_backend(plan.config, plan.system, schedule, self._session.cluster.backend)
+        refuse_impossible([step], self._session.plan)
         if (step.needs & PREPARED) - self._session.cluster.prepared:
             where = "the faults of the test's marker" if self._within is None else "--faults"
             raise UsageError(f"{step.kind} needs nodes that were started for it; add {step.kind} to {where}")

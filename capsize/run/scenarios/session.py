@@ -28,7 +28,7 @@ from capsize.nemesis.trigger import Failpoint, RecordedPoint
 from capsize.run.clients.load import Load
 from capsize.run.clients.warm_up import start_programs
 from capsize.run.cluster_run import ClusterRun
-from capsize.run.plan.scenarios import name_in
+from capsize.run.plan.fairness import name_in
 from capsize.run.plan.setup import Setup, Traits
 from capsize.run.scenarios import crash_points, races
 from capsize.run.scenarios.blocks import block, calling_line

@@ -15,7 +15,7 @@ from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults import choose, find
 from capsize.nemesis.faults.skip_time import SkipTime
 from capsize.nemesis.scenario import Scenario
-from capsize.run.plan.planner import plan_run
+from capsize.run.plan.facts import workload_of
 from capsize.run.plan.time_faults import timer_lengths_s
 from capsize.suite.generator.crash_tests import CRASH_TEST_EVERY, CRASHES, crash_rhythm, crash_test_faults
 from capsize.suite.generator.deck import Slot, without
@@ -100,4 +100,4 @@ def _has_timers(config: RunConfig, kinds: Sequence[type[Fault]]) -> bool:
     """Return whether a test should have skips in any case, as its workload waits for timers. Not beside `time-rate`."""
     if any("monotonic" in kind.needs for kind in kinds):
         return False
-    return bool(timer_lengths_s(plan_run(config).workload))
+    return bool(timer_lengths_s(workload_of(config)))

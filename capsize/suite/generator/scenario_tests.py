@@ -4,7 +4,7 @@ import itertools
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
-from functools import cached_property, partial
+from functools import cached_property
 
 from capsize.cluster.backends.backend import Backend
 from capsize.config import DEFAULT, RunConfig, SchedulePattern
@@ -13,11 +13,12 @@ from capsize.nemesis.part_coverage import Play, cost, within_budget
 from capsize.nemesis.parts import Combination
 from capsize.nemesis.scenario import SCENARIOS, Scenario, built_in_scenario
 from capsize.nemesis.schedule import Step
+from capsize.run.plan.facts import facts_of, supports_workload
 from capsize.run.plan.generated import possible_combinations
-from capsize.run.plan.planner import explain_unplayable, plan_run, supports_workload
 from capsize.run.plan.recipe import Recipe
 from capsize.run.plan.scenarios import scenario_step, split_kinds
 from capsize.run.plan.settings import vary_snapshots
+from capsize.run.plan.why_not import why_not
 from capsize.seed import stream
 from capsize.suite.generator.deck import Slot, without
 from capsize.suite.generator.space import Space, with_objects
@@ -62,11 +63,11 @@ class ScenarioTests:
         generated: dict[str, frozenset[Combination]] = {}
         for workload in space.workloads:
             config = replace(space.base, faults=(DEFAULT,), workload=workload)
-            smallest, largest = (plan_run(replace(config, nodes=size)) for size in (min(space.sizes), max(space.sizes)))
-            if kinds := [kind for kind in harmful if not explain_unplayable(kind.word, smallest, backend)]:
+            sizes = min(space.sizes), max(space.sizes)
+            smallest, largest = (facts_of(replace(config, nodes=size)).on(backend) for size in sizes)
+            if kinds := [kind for kind in harmful if not why_not(kind.word, smallest)]:
                 written[workload] = kinds
-            explain = partial(explain_unplayable, plan=largest, backend=backend)
-            if combinations := possible_combinations(largest.config, largest.system, explain):
+            if combinations := possible_combinations(largest):
                 generated[workload] = frozenset(combinations)
         return cls(space, written, generated)
 

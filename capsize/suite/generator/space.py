@@ -13,20 +13,15 @@ from capsize.history.cluster.upgrades import UPGRADES
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults import choose
 from capsize.nemesis.scenario import Scenario, built_in_scenario
-from capsize.run.plan.planner import (
-    explain_impossible,
-    explain_left_out,
-    list_default_faults,
-    list_default_workloads,
-    plan_run,
-    supports_workload,
-    takes_rollbacks,
-)
+from capsize.run.plan.facts import facts_of, list_default_workloads, supports_workload, workload_of
+from capsize.run.plan.fairness import explain_unlisted
+from capsize.run.plan.planner import list_default_faults, plan_run
 from capsize.run.plan.recipe import Recipe, build_schedule
-from capsize.run.plan.scenarios import explain_unlisted, explain_wrong_workload, split_kinds
+from capsize.run.plan.scenarios import explain_wrong_workload, split_kinds
 from capsize.run.plan.settings import generate_settings
 from capsize.run.plan.setup import Setup
 from capsize.run.plan.upgrade import require_upgrade_fault
+from capsize.run.plan.why_not import why_not
 from capsize.seed import stream
 from capsize.suite.generator.deck import Slot
 from capsize.suite.test import Test, seed_for
@@ -69,13 +64,13 @@ class Space:
         for workload in workloads:  # raises what a test would
             named = tuple(kind.word for kind in scenarios)
             plan_run(replace(base, workload=workload, faults=named or (DEFAULT,), nodes=max(sizes)))
-        plan = plan_run(replace(base, faults=(DEFAULT,), nodes=min(sizes)))
+        facts = facts_of(replace(base, faults=(DEFAULT,), nodes=min(sizes))).on(backend)
         if config.has_default_faults:
-            faults, left_out = list_default_faults(plan, backend)
-            outages = tuple(name for name in OUTAGES if not explain_left_out(name, plan, backend))
+            faults, left_out = list_default_faults(facts)
+            outages = tuple(name for name in OUTAGES if not why_not(name, facts))
             return cls(base, faults, workloads, sizes, outages, left_out)
         for name in config.faults:
-            if reason := explain_impossible(name, plan, backend):
+            if reason := why_not(name, facts, is_named=True):
                 raise Refused(f"--faults: {name} {reason}")
         return cls(base, config.faults, workloads, sizes)
 
@@ -113,8 +108,8 @@ class Space:
 
     def test(self, slot: Slot, config: RunConfig, recipe: Recipe) -> Test:
         """Return the test whose schedule is built from `recipe`. It has unfair faults only if the user named them."""
-        plan, is_chosen = plan_run(config), self.base.has_default_faults
-        schedule = build_schedule(replace(recipe, only_fair=is_chosen), plan.config, plan.system, plan.workload)
+        facts, is_chosen = facts_of(config), self.base.has_default_faults
+        schedule = build_schedule(replace(recipe, only_fair=is_chosen), facts.config, facts.system, facts.workload)
         if config.pattern.quorum == "keep":
             steps = [
                 step if isinstance(step.fault, Scenario) else replace(step, quorum="keep") for step in schedule.steps
@@ -141,8 +136,7 @@ def _list_workloads(
     workloads = list_default_workloads(config)
 
     def suits(name: str) -> bool:
-        plan = plan_run(replace(config, workload=name, faults=()))
-        return not any(explain_wrong_workload(kind, plan.config, plan.workload) for kind in scenarios)
+        return not any(explain_wrong_workload(kind, config, workload_of(config, name)) for kind in scenarios)
 
     if scenarios:
         workloads = tuple(filter(suits, workloads)) or workloads
@@ -159,12 +153,12 @@ def only_quorum(pattern: SchedulePattern) -> SchedulePattern:
 
 def with_objects(base: RunConfig, workloads: Sequence[str]) -> tuple[str, ...]:
     """Return those workloads that give scenarios objects of their own."""
-    return tuple(name for name in workloads if has_objects(plan_run(replace(base, workload=name, faults=())).workload))
+    return tuple(name for name in workloads if has_objects(workload_of(base, name)))
 
 
 def with_rollbacks(base: RunConfig, workloads: Sequence[str], nodes: int) -> tuple[str, ...]:
     """Return those workloads that can be checked after a restore or a forced recovery."""
-    return tuple(name for name in workloads if takes_rollbacks(replace(base, workload=name, nodes=nodes)))
+    return tuple(name for name in workloads if workload_of(replace(base, nodes=nodes), name).takes_rollbacks())
 
 
 def rolls_back(kind: type[Fault]) -> bool:

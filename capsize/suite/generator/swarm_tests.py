@@ -12,9 +12,9 @@ from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults import choose
 from capsize.nemesis.faults.upgrade import Downgrade, Upgrade
 from capsize.nemesis.rollout import Stages, generate_stages, lasting_changes, other_kinds
-from capsize.run.plan.planner import takes_rollbacks
+from capsize.run.plan.facts import workload_of
+from capsize.run.plan.fairness import explain_unfair
 from capsize.run.plan.recipe import Recipe
-from capsize.run.plan.requirements import explain_unfair
 from capsize.run.plan.scenarios import split_kinds, steps_in_rounds
 from capsize.seed import stream
 from capsize.suite.generator.deck import Slot
@@ -33,7 +33,7 @@ def swarm_test(space: Space, slot: Slot) -> Test:
     config = space.config(slot, slot.deal(space.workloads, "swarm workload"))
     scenarios, faults = split_kinds(choose(space.faults or ("none",)))
     kinds = list(faults)
-    if any(map(rolls_back, kinds)) and not takes_rollbacks(config):
+    if any(map(rolls_back, kinds)) and not workload_of(config).takes_rollbacks():
         kinds = [kind for kind in kinds if not rolls_back(kind)] or list(choose(("none",)))
     if stream(config.seed, "clocks").random() < 0.5:
         kinds = with_timers_shifted(kinds)

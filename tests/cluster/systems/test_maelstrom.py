@@ -14,6 +14,7 @@ from types import SimpleNamespace
 from typing import Any, cast
 
 import pytest
+from fake_cluster import World, cluster_of
 from retry import expect_exit
 
 from capsize.api.run_config import run_config
@@ -33,7 +34,7 @@ from capsize.errors import AdapterError, DefiniteError, Refused, UsageError
 from capsize.history.operation import Invocation
 from capsize.nemesis.cluster_admin import ClusterAdmin
 from capsize.nemesis.trigger import BecomesLeader
-from capsize.run.plan.planner import RunPlan, plan_for_ready_cluster, plan_run
+from capsize.run.plan.planner import RunPlan, plan_for_running_servers, plan_run
 
 SAY = """
 import json, sys
@@ -453,6 +454,10 @@ def plan_of(system: Maelstrom, *faults: str) -> RunPlan:
     return replace(plan, system=system)
 
 
+def when_ready(plan: RunPlan) -> RunPlan:
+    return plan_for_running_servers(plan, cluster_of(World(), plan.system))
+
+
 @pytest.mark.realtime
 def test_faults_aim_at_the_leader_that_the_messages_show_until_another_one_leads() -> None:
     system = Said(bin="cat")
@@ -460,7 +465,7 @@ def test_faults_aim_at_the_leader_that_the_messages_show_until_another_one_leads
     system.routes, system.nodes = {"n0": ("", ("", 0))}, cast(Any, [SimpleNamespace(name="n0")])
     system.states = {"n0": ("L", 3), "n1": ("F", 3)}
     assert system.status(system.nodes[0]) == NodeStatus("n0", "leader", 3)
-    steps = [step for step in plan_for_ready_cluster(plan).schedule.steps if step.fault.target == "leader"]
+    steps = [step for step in when_ready(plan).schedule.steps if step.fault.target == "leader"]
     assert {step.kind for step in steps} == {"partition", "isolate-leader"}
     assert all(isinstance(step.until, BecomesLeader) and step.duration_s > system.election_s for step in steps)
 
@@ -470,22 +475,22 @@ def test_without_a_leader_in_the_messages_a_partition_hits_any_node_and_a_named_
     system = Said(bin="cat")
     system.routes, system.nodes = {"n0": ("", ("", 0))}, cast(Any, [SimpleNamespace(name="n0")])
     system.states = {"n0": ("", None)}
-    steps = plan_for_ready_cluster(plan_of(system, "partition")).schedule.steps
+    steps = when_ready(plan_of(system, "partition")).schedule.steps
     assert {step.fault.target for step in steps} == {"one", "all"}
     assert not any(step.until for step in steps)
     with pytest.raises(Refused, match="isolate-leader hits the leader, but no message of the program shows a leader"):
-        plan_for_ready_cluster(plan_of(system, "isolate-leader"))
+        when_ready(plan_of(system, "isolate-leader"))
 
 
 @pytest.mark.realtime
 def test_without_a_leader_a_given_schedule_keeps_the_steps_that_need_none(tmp_path: Path) -> None:
     system = Said(bin="cat")
-    drawn = plan_for_ready_cluster(plan_of(system, "partition", "isolate-leader"))
+    drawn = when_ready(plan_of(system, "partition", "isolate-leader"))
     given = replace(drawn, config=replace(drawn.config, schedule=str(tmp_path / "schedule.json")))
     assert any(step.until for step in given.schedule.steps)
     system.routes, system.nodes = {"n0": ("", ("", 0))}, cast(Any, [SimpleNamespace(name="n0")])
     system.states = {"n0": ("", None)}
-    followed = plan_for_ready_cluster(given)
+    followed = when_ready(given)
     assert {step.kind for step in followed.schedule.steps} == {"partition"}
     assert "leader" not in {step.fault.target for step in followed.schedule.steps}
     assert not any(step.until for step in followed.schedule.steps)

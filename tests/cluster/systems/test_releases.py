@@ -8,7 +8,8 @@ import pytest
 from capsize.cluster.loading.find import make
 from capsize.config import RunConfig
 from capsize.errors import AdapterError, Refused, UsageError
-from capsize.run.plan.planner import plan_run, supports_workload
+from capsize.run.plan.facts import supports_workload
+from capsize.run.plan.planner import plan_run
 from capsize.run.plan.settings import generate_settings
 
 

@@ -5,7 +5,8 @@ from fake_cluster import World, cluster_of
 
 from capsize.config import RunConfig
 from capsize.errors import Refused
-from capsize.run.plan.planner import check_backend, explain_left_out, plan_run
+from capsize.run.plan.planner import check_backend, plan_run
+from capsize.run.plan.why_not import why_not
 
 
 def test_a_system_that_refuses_power_gets_a_failing_fsync_only_by_name():
@@ -15,6 +16,7 @@ def test_a_system_that_refuses_power_gets_a_failing_fsync_only_by_name():
         return plan, cluster_of(World(), plan.system, ("processes", "disks", "power", "fuse")).backend
 
     check_backend(*planned("fail-fsync"))
-    assert "no battery" in explain_left_out("fail-fsync", *planned("fail-fsync"))
+    plan, backend = planned("fail-fsync")
+    assert "no battery" in why_not("fail-fsync", plan.on(backend))
     with pytest.raises(Refused, match="no battery"):
         check_backend(*planned("power-loss"))

@@ -5,7 +5,8 @@ from dataclasses import replace
 import pytest
 
 from capsize.config import RunConfig
-from capsize.run.plan.planner import plan_run, supports_workload
+from capsize.run.plan.facts import supports_workload
+from capsize.run.plan.planner import plan_run
 from capsize.run.plan.settings import generate_settings
 
 ETCD = RunConfig(seed=1, system="etcd")

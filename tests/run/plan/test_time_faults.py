@@ -11,8 +11,9 @@ from capsize.cluster.systems.etcd import Etcd
 from capsize.cluster.systems.raft import ReferenceRaft
 from capsize.config import RunConfig
 from capsize.errors import Refused
-from capsize.run.plan.planner import explain_left_out, plan_for_backend, plan_for_running_servers, plan_run
+from capsize.run.plan.planner import plan_for_backend, plan_for_running_servers, plan_run
 from capsize.run.plan.setup import Setup, Traits
+from capsize.run.plan.why_not import why_not
 from capsize.suite.generator.space import Space
 from capsize.workloads.register import Registers
 
@@ -69,8 +70,8 @@ def skips_of(plan):
     ],
 )
 def test_faults_that_a_test_did_not_get_before_need_timers_or_the_adapters_word(system, workload, chosen):
-    plan, cluster = planned(system, workload)
-    assert {name for name in ("skip-time", "clock-jump") if not explain_left_out(name, plan, cluster.backend)} == chosen
+    plan, _ = planned(system, workload)
+    assert {name for name in ("skip-time", "clock-jump") if not why_not(name, plan)} == chosen
 
 
 def test_a_default_run_skips_several_times_if_the_workload_has_timers_and_else_never():

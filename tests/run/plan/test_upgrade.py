@@ -115,9 +115,9 @@ def test_a_campaign_gives_each_system_its_own_upgrade() -> None:
 
 @pytest.mark.slow
 def test_hunts_put_other_faults_before_and_after_the_upgrade() -> None:
-    faults, _ = list_default_faults(plan_run(config()), BACKEND)
+    faults, _ = list_default_faults(plan_run(config()).on(BACKEND))
     assert {"upgrade", "downgrade"} <= {*faults}
-    assert "upgrade" not in "".join(map(str, list_default_faults(plan_run(config(then={})), BACKEND)))
+    assert "upgrade" not in "".join(map(str, list_default_faults(plan_run(config(then={})).on(BACKEND))))
     seen: set[str] = set()
     for test in hunted(config(faults=("kill", "upgrade", "downgrade")), 30):
         order = rollout(test.schedule)

@@ -12,7 +12,8 @@ from capsize.cluster.backends.local import LocalBackend
 from capsize.nemesis.part_coverage import MAX_TRIES
 from capsize.nemesis.parts import Combination
 from capsize.nemesis.scenario import Scenario, built_in_scenario
-from capsize.run.plan.planner import explain_unplayable, plan_run
+from capsize.run.plan.planner import plan_run
+from capsize.run.plan.why_not import why_not
 from capsize.suite.generator.deck import Slot
 from capsize.suite.generator.generated_plays import MAX_FUTILE_PLAYS
 from capsize.suite.generator.scenario_tests import ScenarioTests
@@ -52,7 +53,7 @@ def test_the_possible_scenarios_are_those_that_the_planner_allows_one_by_one() -
     plan, backend = plan_run(replace(runs.space.base, faults=("default",))), LocalBackend("test-scenario-runs")
     skipped = built_in_scenario("lagging-follower").parts
     for parts in sorted(scenarios_of().generated["kv"] - {skipped})[::47]:
-        assert (parts in runs.generated["kv"]) == (not explain_unplayable(parts.name, plan, backend)), parts
+        assert (parts in runs.generated["kv"]) == (not why_not(parts.name, plan.on(backend))), parts
     assert skipped in scenarios_of().generated["kv"] - runs.generated["kv"]
     assert not {"paused", "members", "large", "rare"} & {value for parts in runs.generated["kv"] for value in parts}
 

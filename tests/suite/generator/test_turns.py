@@ -16,8 +16,8 @@ from capsize.errors import Refused
 from capsize.history import store
 from capsize.nemesis.families import family_of
 from capsize.nemesis.scenario import SCENARIOS, Scenario
+from capsize.run.plan.fairness import explain_unfair
 from capsize.run.plan.planner import plan_run
-from capsize.run.plan.requirements import explain_unfair
 from capsize.suite.generator.scenario_tests import ScenarioTests
 from capsize.suite.generator.tried import MAX_MISSES, Tried
 from capsize.suite.generator.turns import RETRY_EVERY, ROUND, TestGenerator
