@@ -183,10 +183,10 @@ def build_note(
     `gaps` are what the adapter does not allow yet; they stand last, and do not count.
 
     >>> str(build_note(["clock-jump", "loss"], RunConfig(seed=7)))
-    'not tested: clock jumps, lost messages · capsize run --system raft --workload register --faults clock-jump,loss'
+    'not tested: clock jumps, lost messages · capsize run --system raft --faults clock-jump,loss'
     >>> reached_by = {"options": {"snapshot_every": "20"}, "faults": ["kill"], "workload": ""}
     >>> str(build_note([], RunConfig(seed=7), {"no follower installed a snapshot": reached_by}))
-    'not tested: no follower installed a snapshot · capsize run --system raft --workload register --faults kill \
+    'not tested: no follower installed a snapshot · capsize run --system raft --faults kill \
 --opt snapshot_every=20'
     """
     if not faults and not states:
