@@ -16,8 +16,8 @@ from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.recorder import Recorder
 from capsize.history.verdict import Axis, Verdict
+from capsize.run.evidence import replicas as compared
 from capsize.run.evidence.replicas import compare_replicas
-from capsize.run.phases import teardown
 
 
 def judged(**states: tuple[int, object]) -> Verdict:
@@ -184,7 +184,7 @@ def test_a_difference_that_stays_is_recorded_and_so_is_who_did_not_answer() -> N
 
 
 def test_a_replica_that_refuses_a_later_index_is_recorded_where_it_stands(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(teardown, "STILL_S", 0.1)
+    monkeypatch.setattr(compared, "STILL_S", 0.1)
 
     def replica(name: str, at: int | None) -> tuple[int, str]:
         if name == "n2" and at is not None:
@@ -200,7 +200,7 @@ def test_a_replica_that_refuses_a_later_index_is_recorded_where_it_stands(monkey
 
 
 def test_a_replica_that_catches_up_late_is_not_behind(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(teardown, "STILL_S", 0.1)
+    monkeypatch.setattr(compared, "STILL_S", 0.1)
     clock = VirtualWaiter()
 
     def replica(name: str, at: int | None) -> tuple[int, str]:

@@ -14,7 +14,7 @@ from capsize.history.clock import MonotonicClock
 from capsize.history.recorder import Recorder
 from capsize.history.verdict import Verdict
 from capsize.nemesis.faults.membership import MembershipNotes
-from capsize.run.phases import final_members
+from capsize.run.evidence import members as final_members
 
 NAMES = ("n1", "n2", "n3")
 

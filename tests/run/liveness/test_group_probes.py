@@ -26,13 +26,13 @@ from capsize.nemesis.cluster_admin import ClusterAdmin
 from capsize.nemesis.faults.process import Kill
 from capsize.run.clients import final_reads
 from capsize.run.clients.silent_groups import SilentGroups
+from capsize.run.evidence import replicas
 from capsize.run.liveness.group_probes import GroupProbes
 from capsize.run.liveness.last_requests import LastRequests
 from capsize.run.liveness.liveness_mode import LivenessMode
 from capsize.run.liveness.write_probes import Probes
 from capsize.run.monitors import key_groups
 from capsize.run.monitors.status_poller import StatusPoller
-from capsize.run.phases import teardown
 from capsize.run.plan.planner import CreatedCluster
 from capsize.run.runner import run
 
@@ -258,10 +258,10 @@ def test_the_load_stays_in_the_group_of_a_fault(tmp_path):
 def test_only_the_replicas_of_the_main_group_are_compared(cluster, recorder, monkeypatch):
     states = {"n1": (5, "a"), "n2": (4, "b"), "n3": (0, "none")}
     monkeypatch.setattr(Sharded, "replica", lambda self, node, at: states[node.name])
-    monkeypatch.setattr(teardown, "detect_starvation", lambda *_: None)
+    monkeypatch.setattr(replicas, "detect_starvation", lambda *_: None)
     cluster.system.voters["g0"].remove("n3")
     cluster.polls(60)
-    teardown.compare_replicas(cluster, recorder, waiter=VirtualWaiter(), within_s=2)
+    replicas.compare_replicas(cluster, recorder, waiter=VirtualWaiter(), within_s=2)
     compared = recorder.nemesis_lines[-1]["value"]
     assert (list(compared["states"]), list(compared["behind"])) == (["n1", "n2"], ["n2"])
 
