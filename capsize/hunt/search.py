@@ -10,13 +10,14 @@ The results of 32 positions make a generation. Once it is complete, the hunt kee
 import json
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
 from functools import cached_property
 
 from capsize.analysis.coverage_point import CoveragePoint, point_of_count
 from capsize.seed import stream
 from capsize.suite.testbeds.library import BATCH_SIZE, LIBRARY_SHARE
 from capsize.suite.testbeds.simulated import SimulatedCore
-from capsize.suite.trial import LibraryTrial, Trial, TrialResult
+from capsize.suite.trial import Trial, TrialResult
 
 GENERATION_SIZE = 32
 FIRST_TRIALS = 16
@@ -30,9 +31,15 @@ def as_stored(trial: Trial) -> Trial:
 
 def simulate_as_stored(simulator: SimulatedCore, trials: Sequence[Trial]) -> list[TrialResult]:
     """Return the results of trials. The workers call `as_stored`: one process cannot do that for dozens."""
-    if isinstance(trials[0], LibraryTrial):
-        return list(map(simulator.execute, trials))
     return simulator.execute_all(list(map(as_stored, trials)))
+
+
+def simulate_batch(library: SimulatedCore, hunt_seed: int, position: int) -> list[TrialResult]:
+    """Return the one result that stands for a batch of trials: the first failure, or else one that proved something."""
+    seed = stream(hunt_seed, "trial", *divmod(position, GENERATION_SIZE)).getrandbits(48)
+    seeds = (stream(seed, "run", number).getrandbits(48) for number in range(BATCH_SIZE))
+    results = library.execute_all(list(map(library.generate, seeds)))
+    return [replace(min(results, key=lambda result: (not result.alarms, result.valid == "unknown")), situations=())]
 
 
 class Search:
@@ -59,14 +66,11 @@ class Search:
         assert self.simulator is not None
         return tuple(self.simulator.first_trials())
 
-    def batch_or_number(self, position: int) -> LibraryTrial | int:
-        """Return the simulated trials at a position of a hunt on real nodes, or else the number of its test."""
+    def test_number(self, position: int) -> int | None:
+        """Return the number of the test at a position of a hunt on real nodes; None if it is the library's turn."""
         share = 0.0 if self.simulator is None else LIBRARY_SHARE
         batches = int(share * position)
-        if int(share * (position + 1)) == batches:
-            return position - batches
-        seed = stream(self.seed, "trial", *divmod(position, GENERATION_SIZE)).getrandbits(48)
-        return LibraryTrial.batch(seed, BATCH_SIZE)
+        return position - batches if int(share * (position + 1)) == batches else None
 
     def learn(self, reached: Iterable[Iterable[CoveragePoint]]) -> None:
         """Count the situations of each test of one finished generation."""

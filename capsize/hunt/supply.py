@@ -20,7 +20,7 @@ from capsize.finding.time_limit import TIME_LIMIT, time_limit
 from capsize.history.suite_record import Result
 from capsize.hunt.doubts import Doubts, HuntTry
 from capsize.hunt.failures import Failures
-from capsize.hunt.search import GENERATION_SIZE, simulate_as_stored
+from capsize.hunt.search import GENERATION_SIZE, simulate_as_stored, simulate_batch
 from capsize.hunt.session import Hunt
 from capsize.hunt.triage import Repetition
 from capsize.run.interrupts import EndedEarly, Interruption
@@ -49,8 +49,9 @@ TIME_IS_OVER = "time limit reached"
 class NewTrials:
     """A job that simulates the trials at these positions."""
 
-    task: Task[list[Trial], list[TrialResult]]
-    given: list[Trial]
+    task: Task[Any, list[TrialResult]]
+    given: list[Trial] | int
+    """The trials, or the position of a batch."""
     positions: Sequence[int]
 
 
@@ -152,20 +153,16 @@ class _Supply:
 
     def _new_job(self, positions: Iterator[int], running: Sequence[Job]) -> HuntTry | NewTrials:
         hunt, simulator = self._hunt, self._hunt.search.simulator
-        trials: list[Trial]
         if hunt.generator is None:
             assert simulator is not None
             group = list(itertools.islice(positions, simulator.group_size))
-            trials = list(map(hunt.search.trial, group))
-        else:
-            group = [next(positions)]
-            chosen = hunt.search.batch_or_number(group[0])
-            if isinstance(chosen, int):
-                tests = [job.given for job in running if isinstance(job, HuntTry)]
-                return HuntTry(hunt.task, hunt.test(chosen, tests), positions=group)
-            trials = [chosen]
+            return NewTrials(Call(partial(simulate_as_stored, simulator)), list(map(hunt.search.trial, group)), group)
+        position = next(positions)
+        if (number := hunt.search.test_number(position)) is not None:
+            tests = [job.given for job in running if isinstance(job, HuntTry)]
+            return HuntTry(hunt.task, hunt.test(number, tests), positions=[position])
         assert simulator is not None
-        return NewTrials(Call(partial(simulate_as_stored, simulator)), trials, group)
+        return NewTrials(Call(partial(simulate_batch, simulator, hunt.state.seed)), position, [position])
 
     def finish(self, job: Job, future: Future[Any]) -> None:
         began_s, had_company = self._started_s.pop(job), job in self._with_company

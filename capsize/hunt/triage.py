@@ -26,7 +26,7 @@ from capsize.suite.result import TestResult
 from capsize.suite.test import Test
 from capsize.suite.testbeds.fingerprint import has_other_driver, why_gone
 from capsize.suite.testbeds.simulated import SimulatedCore
-from capsize.suite.trial import LibraryTrial, Trial, TrialResult
+from capsize.suite.trial import Trial, TrialResult
 from capsize.suite.workers import Call, Task
 
 SEARCH_S, SEARCH_TESTS = 600.0, 30
@@ -127,7 +127,7 @@ class Triage:
             reproducer = SimulatedReproducer(result.trial, **tested)
             finding = Finding(name, reproducer, Path.cwd(), now["program"], capsize_digest=now["capsize"])
             finding = with_first_trial(finding, result.trial)
-            prefix = LIBRARY_PREFIX if isinstance(result.trial, LibraryTrial) else ""
+            prefix = LIBRARY_PREFIX if self._simulator.library_of else ""
         else:
             finding = finding_of_run(self._folder.path / first.evidence, name)
         folder = store.make_folder(self._folder.path / FINDINGS / f"{prefix}{name}")

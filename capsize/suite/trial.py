@@ -24,8 +24,7 @@ TRIAL = "trial.json"
 class Trial:
     """Everything that repeats one simulated run.
 
-    `options` holds what the simulator generated, as trial.json has it: the cluster's size, settings, the load. The
-    subclasses are the trials that are not simply generated from their seed.
+    `options` holds what the simulator generated, as trial.json has it: the cluster's size, settings, the load.
     """
 
     seed: int
@@ -66,7 +65,7 @@ class Trial:
         data = migrate_trial(data)
         schedule = parse(json.dumps(data["schedule"]), where="the trial's schedule")
         options = dict(data["options"])
-        kind = next((kind for key, kind in _CLASS_BY_OPTION.items() if key in options), Trial)
+        kind = ScriptTrial if "script" in options else Trial
         return kind(data["seed"], options, schedule)
 
 
@@ -96,29 +95,6 @@ class ScriptTrial(Trial):
     def injected(self) -> dict[int, int]:
         """The injected faults: the index of a decision, and the alternative that is taken there."""
         return {int(index): choice for index, choice in self.options["wrong"].items()}
-
-
-@dataclass(frozen=True, slots=True)
-class LibraryTrial(Trial):
-    """Simulated runs of a system's Raft library, in a hunt on real nodes: a batch of them, or one run of a batch."""
-
-    @property
-    def runs(self) -> int:
-        """The number of runs. Those of a batch are generated from its seed."""
-        return int(self.options["runs"])
-
-    @classmethod
-    def batch(cls, seed: int, runs: int) -> LibraryTrial:
-        """Return a trial that stands for several runs."""
-        return cls(seed, {"runs": runs}, Schedule((), seed))
-
-    def member(self, trial: Trial) -> LibraryTrial:
-        """Return a generated trial as one run of this batch."""
-        return LibraryTrial(trial.seed, {**trial.options, "runs": 1}, trial.schedule)
-
-
-_CLASS_BY_OPTION: Mapping[str, type[Trial]] = {"script": ScriptTrial, "runs": LibraryTrial}
-"""trial.json does not name the class; each has an option that no other has."""
 
 
 def read_trial(path: Path) -> Trial:

@@ -9,7 +9,7 @@ from capsize.nemesis.faults import FAULTS
 from capsize.nemesis.schedule import Schedule, Step
 from capsize.nemesis.trigger import trigger_from_json
 from capsize.seed import stream
-from capsize.suite.trial import LibraryTrial, Trial
+from capsize.suite.trial import Trial
 
 
 class Table:
@@ -54,8 +54,8 @@ def test_a_trial_follows_from_the_seed_and_its_position() -> None:
 
 def test_the_library_gets_its_share_and_the_other_trials_are_numbered_without_gaps() -> None:
     search = Search(7, Table())
-    trials = [search.batch_or_number(position) for position in range(100)]
-    assert [trial for trial in trials if not isinstance(trial, LibraryTrial)] == list(range(70))
+    numbers = [search.test_number(position) for position in range(100)]
+    assert [number for number in numbers if number is not None] == list(range(70))
 
 
 def test_an_interrupted_hunt_goes_on_as_if_nothing_had_happened() -> None:

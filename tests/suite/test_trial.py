@@ -7,11 +7,10 @@ from pathlib import Path
 import pytest
 
 from capsize.nemesis.schedule import Schedule
-from capsize.suite.trial import LibraryTrial, ScriptTrial, Trial, read_trial
+from capsize.suite.trial import ScriptTrial, Trial, read_trial
 
 STORED = Path(__file__).parents[1] / "golden" / "trials"
 NO_FAULTS = Schedule((), 1)
-BATCH = LibraryTrial.batch(1, 16)
 
 
 @pytest.mark.parametrize(
@@ -19,8 +18,6 @@ BATCH = LibraryTrial.batch(1, 16)
     [
         Trial(1, {"nodes": 3}, NO_FAULTS),
         ScriptTrial(1, {"script": "mine", "text": "lead 1", "wrong": {"4": 2}}, NO_FAULTS),
-        BATCH,
-        BATCH.member(Trial(2, {"nodes": 3}, NO_FAULTS)),
     ],
 )
 def test_a_trial_keeps_its_class_and_name_in_a_file_and_on_a_worker(trial: Trial) -> None:

@@ -15,7 +15,7 @@ from capsize.errors import CapsizeError, UsageError
 from capsize.suite.testbeds.simulated import SimulatedCore, driver, simulated_testbed
 
 LIBRARY_SHARE = 0.3
-"""The part of the trials that go to the library. They take less time than those on real nodes."""
+"""The part of a hunt's turns that go to the library. They take less time than those on real nodes."""
 BATCH_SIZE = 16
 
 

@@ -33,7 +33,6 @@ from capsize.history.json_object import JsonObject
 from capsize.history.output_files import Output
 from capsize.history.verdict import Anomaly, Axis, Verdict
 from capsize.run.interrupts import EndedEarly, innermost
-from capsize.seed import stream
 from capsize.simulator.batch import WIDTH, SideBySide, Start
 from capsize.simulator.checks.checkers import check_simulation, evidence_of
 from capsize.simulator.determinism import execute_twice
@@ -49,7 +48,7 @@ from capsize.suite.testbeds.diagnosed import Diagnosed
 from capsize.suite.testbeds.fingerprint import Fingerprint, fingerprint_of
 from capsize.suite.testbeds.scripts import promising
 from capsize.suite.testbeds.simulated_shrinker import Failing, SimulatedShrinker
-from capsize.suite.trial import TRIAL, LibraryTrial, Reason, ScriptTrial, Trial, TrialResult
+from capsize.suite.trial import TRIAL, Reason, ScriptTrial, Trial, TrialResult
 
 CHECKED_SEEDS = (1, 2)
 """The seeds of the determinism check. They never change, because these runs also show the kinds of messages."""
@@ -204,18 +203,8 @@ class SimulatedCore:
         return run
 
     def execute(self, trial: Trial) -> TrialResult:
-        """Simulate a trial and check it. For a batch, return the first run that shows an anomaly."""
-        if isinstance(trial, LibraryTrial) and trial.runs != 1:
-            return self._execute_batch(trial)
+        """Simulate a trial and check it."""
         return self.execute_all([trial])[0]
-
-    def _execute_batch(self, batch: LibraryTrial) -> TrialResult:
-        seeds = [stream(batch.seed, "run", number).getrandbits(48) for number in range(batch.runs)]
-        results = self.execute_all([batch.member(self.generate(seed)) for seed in seeds])
-        proved = [result for result in results if result.valid != "unknown"]
-        shown = next((result for result in results if result.alarms), (proved or results)[0])
-        seconds = sum(result.seconds for result in results)
-        return replace(shown, seconds=seconds, situations=())
 
     @uncollected(leaves_cycles=True)
     def execute_all(self, trials: Sequence[Trial]) -> list[TrialResult]:
