@@ -169,10 +169,10 @@ class _Supply:
         self._with_company.discard(job)
         hunt, result = self._hunt, self._result_of(job, future)
         known = len(hunt.findings)
-        self._has_new_run |= result is None or isinstance(result, TestResult)
+        self._has_new_run |= result is None or isinstance(job.given, Test)
         if isinstance(job, Repetition):
             is_other_failure = (result is not None or not self._interruption.by) and job.record(result)
-            if is_other_failure and isinstance(job.given, Test):
+            if is_other_failure and isinstance(job.given, Test) and isinstance(result, TestResult):
                 self._weigh(HuntTry(job.task, job.given, had_company=had_company, began_s=began_s), result)
         elif isinstance(job, HuntTry) and (result is not None or job.tries):
             self._weigh(replace(job, had_company=had_company, began_s=began_s), result or TestResult(Result.LEFT))

@@ -1,6 +1,7 @@
 """What one try of a test has shown, for every command."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from pathlib import Path
 
 from capsize.analysis.ignoring import Ignored
 from capsize.analysis.scenario_results import ScenarioResult
@@ -47,3 +48,11 @@ class TestResult(Alarms):
             return False
         is_valid = self.finished is not None and self.finished.verdict.valid is True
         return True if is_valid and self.result != Result.UNKNOWN else "unknown"
+
+    def in_store(self, root: Path) -> TestResult:
+        """Return the result after its folder was copied from a worker's store into the one at `root`."""
+        if self.finished is None:
+            return self
+        folder = root.joinpath(*self.finished.folder.parts[-2:])
+        report = self.finished.report and folder / self.finished.report.name
+        return replace(self, finished=replace(self.finished, folder=folder, report=report))

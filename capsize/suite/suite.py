@@ -264,10 +264,6 @@ class Suite:
         played, entry = self._result_of(future), self.entries[job.given.name]
         self._unusable.update(played.unusable)
         if played.finished is not None:
-            folder = self.task.root.joinpath(*played.finished.folder.parts[-2:])  # a worker may have another store
-            report = played.finished.report and folder / played.finished.report.name
-            played = replace(played, finished=replace(played.finished, folder=folder, report=report))
-            assert played.finished is not None
             for trouble in troubles_of(played.finished.verdict):
                 if trouble.kind is Kind.LINKS:
                     self._bypasses.setdefault(_key(job.given.config), trouble.reason)

@@ -3,6 +3,7 @@
 import json
 import re
 import signal
+import tarfile
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from pathlib import Path
@@ -585,3 +586,16 @@ def test_a_run_that_outlasts_the_time_limit_is_cut_short(tmp_path: Path, monkeyp
     made = hunt(tmp_path, Stalled())
     assert run_hunt(made, Limits(0.2)) == "time limit reached"
     assert (made.runs, made.state.failed) == (0, 0)
+
+
+@pytest.mark.slow
+def test_a_hunt_of_an_earlier_release_continues_with_its_findings(tmp_path: Path, monkeypatch) -> None:
+    with tarfile.open(Path(__file__).parents[1] / "stored" / "0.11.tar.xz") as archive:
+        archive.extractall(tmp_path, filter="tar")
+    (folder,) = (path.parent for path in tmp_path.rglob(f"hunt/{HUNT}"))
+    monkeypatch.chdir(Path(__file__).parents[2] / "examples" / "pebble")
+    made = hunt(folder, Table())
+    assert (made.resumed, made.exit_code) == (True, 1)
+    (finding,) = made.findings
+    assert (finding.name, finding.run(finding.best).is_dir()) == ("stale-read", True)
+    assert f"--schedule {finding.folder / store.SCHEDULE}" in as_text(made, "", 1.0, "")

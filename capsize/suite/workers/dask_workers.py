@@ -26,6 +26,7 @@ from capsize.cluster.fetch import unpacking
 from capsize.errors import BackendError, CapsizeError, StoreError, UsageError, in_words
 from capsize.history.store import make_store
 from capsize.run import interrupts
+from capsize.suite.result import TestResult
 from capsize.suite.workers.code_digest import digest
 from capsize.suite.workers.interface import Task
 from capsize.text.progress_lines import warning
@@ -173,10 +174,13 @@ class DaskWorkers:
                     self._log(warning(f"worker {sent_back.worker} is no longer used: {sent_back.error}"))
                 self._send(future, task, given)
                 return
+            root = Path(getattr(task, "root", ""))
             if sent_back.files:
-                unpack(sent_back, Path(getattr(task, "root", "")))
+                unpack(sent_back, root)
             if sent_back.error is not None:
                 future.set_exception(sent_back.error)
+            elif isinstance(sent_back.result, TestResult):
+                future.set_result(sent_back.result.in_store(root))
             else:
                 future.set_result(sent_back.result)
         except CapsizeError as error:

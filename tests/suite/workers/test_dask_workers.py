@@ -14,9 +14,14 @@ from worker_tasks import Dies
 from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.backends.cleanup import cleanup
 from capsize.cluster.backends.run_manifest import run_manifests
+from capsize.config import RunConfig
 from capsize.errors import BackendError, StoreError, UsageError
+from capsize.history.suite_record import Result
+from capsize.history.verdict import Verdict
 from capsize.run.interrupts import EndedEarly, interruptible
+from capsize.run.runner import Finished
 from capsize.suite.in_order import in_order
+from capsize.suite.result import TestResult
 from capsize.suite.workers import InProcess, open_workers
 from capsize.suite.workers import dask_workers as workers
 from capsize.suite.workers.dask_workers import DaskWorkers, WorkerResult, pack, unpack
@@ -47,6 +52,15 @@ class Leaves:
         (self.root / "register" / name).mkdir(parents=True)
         (self.root / "register" / name / "run.json").write_text(f'{{"repeat": "--schedule {self.root}/s.json"}}')
         return name
+
+
+@dataclass(frozen=True)
+class Passes:
+    root: Path
+
+    def execute(self, name: str) -> TestResult:
+        (folder := self.root / "register" / name).mkdir(parents=True)
+        return TestResult(Result.PASSED, finished=Finished(RunConfig(seed=1), folder, Verdict("run", {}), None))
 
 
 @pytest.fixture(scope="module")
@@ -125,6 +139,12 @@ def test_a_signal_ends_the_wait_for_a_new_worker() -> None:
     client = SimpleNamespace(scheduler_info=NO_WORKERS.scheduler_info, run=lambda *_, on_error: None)
     with closing(DaskWorkers(client, lambda _: crew.end("SIGINT"))) as crew:
         assert isinstance(crew.submit(Dies(), None).exception(), EndedEarly)
+
+
+@pytest.mark.slow
+def test_a_result_names_the_folder_in_the_users_store(two: DaskWorkers, tmp_path: Path) -> None:
+    folder = two.submit(Passes(tmp_path), "one").result(timeout=120).finished.folder
+    assert (folder, folder.is_dir()) == (tmp_path / "register" / "one", True)
 
 
 def test_files_of_a_worker_cannot_lead_out_of_the_store(tmp_path: Path) -> None:
