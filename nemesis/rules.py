@@ -462,6 +462,7 @@ RULES: tuple[Rule, ...] = (
         (
             Caught("reply.before_commit", "old-leader:cut-off"),
             Caught("reply.index_only", "old-leader:cut-off"),
+            Caught("member.confirmed_before_commit", "members:overwritten"),
         ),
     ),
     Rule(

@@ -22,6 +22,21 @@ class MemberNoNoopFirst(Core):
 
 
 @mutant(
+    "member.confirmed_before_commit",
+    "a leader confirms a change as soon as it has appended it",
+    "durability",
+    bites_with="--faults members:overwritten",
+    needs_scenario=True,
+)
+class MemberConfirmedBeforeCommit(Core):
+    def change(self, rid: str, action: str, node: str) -> None:
+        super().change(rid, action, node)
+        if (waiting := self.pending.get(self.log.last_index)) is not None and waiting.rid == rid:
+            del self.pending[self.log.last_index]
+            self.answer(None, rid, "ok", None, "", self.log.last_index)
+
+
+@mutant(
     "member.concurrent_changes",
     "a leader accepts a change while another one is not committed",
     "I18",

@@ -65,6 +65,7 @@ def test_only_these_mutants_are_spared_the_simulator_and_a_golden_trial() -> Non
         "upgrade.old_records_lose_client",
         "member.removed_never_stands",
         "member.installed_not_saved",
+        "member.confirmed_before_commit",
         "term.distant_ignored",
         "read.lease_after_transfer",
         "force.drops_log",

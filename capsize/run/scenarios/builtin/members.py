@@ -1,6 +1,8 @@
 """Scenarios in which the members change. Most of them need a change that is logged, but not committed."""
 
 import contextlib
+from concurrent.futures import Future
+from typing import Any
 
 from capsize.cluster.node import Node
 from capsize.errors import Refused
@@ -108,11 +110,12 @@ def overwritten_change(session: Session) -> None:
     watch = session.watch(old)
     first, *rest = session.rng.sample(session.others(old), len(session.others(old)))
     with session.cut(old):
-        _log_removal(session, first, via=old)
+        removal = _log_removal(session, first, via=old)
         _reached(session, old, f"alone had logged the removal of {first.name}")
         were_asked = [_ask_to_remove(session, node, leader=old) for node in rest]
         _submit(session, old, objects[:2])
         _contradict(session, session.leader(without=old), old, objects)
+    _expect_promise(session, removal, first, via=old)
     _overwrite(session, old, [first, *rest], watch)
     _compare_members(session, old, session.others(old)[0], "after its change was overwritten")
     session.require(were_asked[0], f"{old.name} stepped down before it was asked for a second change")
@@ -126,7 +129,7 @@ def snapshot_during_change(session: Session) -> None:
     old = session.subject_leader()
     node = session.rng.choice(session.others(old))
     with session.cut(old):
-        _log_removal(session, node, via=old)
+        removal = _log_removal(session, node, via=old)
         watch = session.watch(old)
         session.snapshot(old, verify=False)
         session.until(lambda: watch.took_snapshot() is not False, SNAPSHOT_S)
@@ -136,6 +139,7 @@ def snapshot_during_change(session: Session) -> None:
             session.lacks("base_index")
         session.require(objects.change(session.leader(without=old)), "no command succeeded under the new leader")
         watch = session.watch(old)
+    _expect_promise(session, removal, node, via=old)
     _overwrite(session, old, [node], watch)
     session.restart(old, wait=True)
     _reached(session, old, f"restarted from a snapshot that it took before the removal of {node.name} was overwritten")
@@ -256,18 +260,40 @@ def _reduce_voters(session: Session, count: int) -> Node:
     return session.leader()
 
 
-def _log_removal(session: Session, node: Node, *, via: Node, at: Node | None = None) -> None:
+def _log_removal(session: Session, node: Node, *, via: Node, at: Node | None = None) -> Future[Any]:
     """Begin a removal that cannot commit, and wait until its entry is in the log of `at`, by default of `via`."""
     watch = session.watch(at or via)
     removal = session.begin_removal(node, via=via)
     was_leader = session.status(via).role == "leader"
     session.until(lambda: watch.appended() or removal.done(), APPEND_S)
+    if removal.done() and node is not via:
+        _expect_promise(session, removal, node, via=via)
     appended = watch.appended()
     is_left_out = appended is False or (appended is None and removal.done())
     if node is via and was_leader and is_left_out and session.until(removal.done) and removal.result() == "fail":
         raise Refused(f"the leader {via.name} refused to remove itself")  # it may have tried to hand over first
     session.require(appended or not removal.done(), f"{via.name} did not accept the removal of {node.name}")
     watch.require_appended(f"{(at or via).name} did not log the removal of {node.name}")
+    return removal
+
+
+def _expect_promise(session: Session, removal: Future[Any], node: Node, *, via: Node) -> None:
+    """Wait for the answer to a removal. One that is confirmed must reach some voter besides the node that was asked."""
+    if not session.until(removal.done) or removal.result() != "ok":
+        return
+    witnesses, named = [each for each in session.nodes if each not in (node, via)], set[str]()
+
+    def is_removed(witness: Node) -> bool:
+        with contextlib.suppress(Exception):  # a client call
+            if (voters := session.system.members(witness)) and node.name not in voters:
+                return True
+            named.update(voters)
+        return False
+
+    if not session.until(lambda: any(map(is_removed, witnesses)), LIST_S):
+        session.require(named, "no node named the members")
+        message = f"{via.name} confirmed the removal of {node.name}, but the other nodes still name it as a voter"
+        session.expect(False, message, in_time=True)
 
 
 def _ask_to_remove(session: Session, node: Node, *, leader: Node) -> bool:
