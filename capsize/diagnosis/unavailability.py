@@ -56,7 +56,7 @@ def _last_fault(history: History) -> str:
     landed = Timeline.of(history).landed()
     if not landed:
         return "No fault had landed."
-    last = max(landed, key=lambda fault: fault.end_ns if fault.end_ns is not None else history.last_ns)
+    last = max(landed, key=lambda fault: fault.end_ns or fault.start_ns)
     on = ", ".join(last.targets) or "the cluster"
     recover_ns = Timeline.of(history).began_ns("recover")
     is_final = recover_ns is not None and last.start_ns > recover_ns
@@ -64,6 +64,12 @@ def _last_fault(history: History) -> str:
     healed = healed if last.end_ns is None else f"healed at {seconds(last.end_ns)}"
     which = "all earlier" if is_final else "all"
     all_healed = "" if recover_ns is None else f"; {which} faults were healed by {seconds(recover_ns)}"
+    faults = Timeline.of(history).faults.values()
+    earlier = (fault for fault in faults if fault.step is None and fault.landed and fault.start_ns <= (recover_ns or 0))
+    left = [fault for fault in earlier if fault.healed is False or (fault.facts.fewer_members and not fault.healed)]
+    if left:
+        stayed = joined([f"{fault.name} of {', '.join(fault.targets) or 'the cluster'}" for fault in left])
+        all_healed = f"; not confirmed as healed: {stayed}"
     return f"The last fault was {last.name} of {on}, from {seconds(last.start_ns)}, {healed}{all_healed}."
 
 

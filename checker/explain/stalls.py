@@ -149,7 +149,7 @@ def _standing(stall: Stall) -> str:
 
 def _node(node: str, status: Mapping[str, Any]) -> str:
     parts = [f"{node} was {status.get('role', 'running')}{_term(status)}"]
-    if status.get("leader") not in (None, node):
+    if status.get("leader") not in (None, "", node):
         parts.append(f"leader {status['leader']}")
     for word in ("commit", "applied"):
         if (index := status.get(f"{word}_index")) is not None:

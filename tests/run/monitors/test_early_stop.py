@@ -34,8 +34,7 @@ from tests.run.test_runner import execute
 
 @pytest.mark.slow
 @pytest.mark.realtime
-def test_a_run_of_a_stale_system_ends_at_its_first_anomaly_and_says_where(tmp_path: Path, monkeypatch) -> None:
-    monkeypatch.setattr(load_phase, "ENDING_S", 240.0)
+def test_a_run_of_a_stale_system_ends_at_its_first_anomaly_and_says_where(tmp_path: Path) -> None:
     world = World()
     world.bugs = {"lossy"}
     finished = execute(tmp_path, world, faults=("partition",), time_limit_s=60.0, stop_at_anomaly=True)
