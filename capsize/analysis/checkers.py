@@ -34,9 +34,11 @@ from capsize.checker.cluster.replaced_leaders import was_asked
 from capsize.checker.cluster.replica_digests import check_replicas
 from capsize.checker.cluster.self_reports import check_self_reports
 from capsize.checker.cluster.trouble import list_troubles, without_lost_data
+from capsize.checker.cluster.unreadable_replies import check_unreadable_replies
 from capsize.checker.cluster.unsynced_files import check_synced_files
 from capsize.checker.linearizability import Linearizability
 from capsize.checker.liveness.progress import check_progress
+from capsize.checker.models import CasRegister, KeyValue, Register
 from capsize.checker.spec.model import SpecModel
 from capsize.checker.survival.verdict import blame_steps, check_survival
 from capsize.checker.timers.coverage import lack_of_timers
@@ -94,6 +96,13 @@ def _check_processes(evidence: Evidence) -> list[Verdict]:
 def _check_survival(evidence: Evidence) -> Verdict | None:
     rules = None if evidence.workload is None else evidence.workload.query_rules
     return check_survival(evidence.history, rules, evidence.model if isinstance(evidence.model, SpecModel) else None)
+
+
+def _check_replies(evidence: Evidence) -> Verdict | None:
+    model = evidence.model
+    has_timers = isinstance(model, SpecModel) and model.longest_timer_s > 0
+    is_map = isinstance(model, Register | CasRegister | KeyValue)
+    return check_unreadable_replies(evidence.history, evidence.reads, is_map=is_map, has_timers=has_timers)
 
 
 def _check_workload(evidence: Evidence) -> list[Verdict]:
@@ -187,6 +196,7 @@ CHECKERS: Mapping[str, Row] = {
     "survival": Row(_check_survival),
     "readmission": Row(lambda evidence: [check_readmission(evidence.history)]),
     "refusals": Row(lambda evidence: check_refusals(evidence.timeline)),
+    "replies": Row(_check_replies),
     "expectations": Row(lambda evidence: check_expectations(evidence.timeline)),
     "members": Row(lambda evidence: check_members(evidence.history)),
     "progress": Row(lambda run: check_progress(run.history, run.nodes, run.reads, run.system.start_timeout_s)),
