@@ -1,9 +1,11 @@
 """What comes before the first test of a run: refusals, the choice of the backend, and the build."""
 
 from collections.abc import Callable
+from dataclasses import replace
+from functools import partial
 
 from capsize.cluster.backends.backend import Backend
-from capsize.cluster.backends.choose import backend_for_run, try_node_image
+from capsize.cluster.backends.choose import backend_for_run, prepared_backend, try_node_image
 from capsize.config import RunConfig
 from capsize.history import store
 from capsize.run.plan.planner import RunPlan, check_backend, plan_run, prepare_systems
@@ -18,7 +20,7 @@ class Preparation:
     def __init__(self, log: Callable[[str], object]) -> None:
         self._log = log
         self._backends: dict[tuple[str, str], tuple[Backend, str]] = {}
-        self._built: set[str] = set()
+        self._built: dict[tuple[str, str, str], tuple[Backend, str]] = {}
 
     def check(self, config: RunConfig) -> list[RunPlan]:
         """Return the plan of each named test, or of the default faults. Raises UsageError or Refused."""
@@ -27,22 +29,24 @@ class Preparation:
         configs = [config] if config.has_default_faults else [test.config for test in Listing(config).tests()]
         plans = list(map(plan_run, configs))
         for plan in plans:
-            check_backend(plan, self._backend(plan)[0])
+            check_backend(plan, self._backend(plan.config)[0])
         return plans
 
     def listing(self, config: RunConfig) -> Listing:
         """Return what lists the tests of a run. Raises as `check`, and AdapterError if the system cannot be built."""
         plan, *_ = self.check(config)
-        backend, why = self._backend(plan)
+        if (key := (config.system, plan.config.backend, config.disk)) not in self._built:
+            self._built[key] = prepared_backend(
+                plan.config.backend,
+                lambda name: self._backend(replace(plan.config, backend=name)),
+                partial(prepare_systems, plan),
+            )
+        backend, why = self._built[key]
         self._log(backend_line(why))
-        if config.system not in self._built:
-            prepare_systems(plan, backend)
-            self._built.add(config.system)
         return Listing(config, backend)
 
-    def _backend(self, plan: RunPlan) -> tuple[Backend, str]:
+    def _backend(self, config: RunConfig) -> tuple[Backend, str]:
         """Return a backend that has no hosts and only says what is possible, and why it was chosen."""
-        config = plan.config
         if (key := (config.backend, config.disk)) not in self._backends:
             try_node_image(config.backend, backend_for_run(config, "run")[0])
             self._backends[key] = backend_for_run(config, "run")

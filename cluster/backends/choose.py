@@ -1,13 +1,14 @@
 """Chooses the backend of a run, and lists the capabilities that each backend lacks on this machine."""
 
 import os
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import closing, suppress
 from pathlib import Path
 
 from capsize.cluster.backends.backend import CAPABILITIES, Backend
 from capsize.cluster.backends.local import LocalBackend
 from capsize.cluster.backends.nodes_file import read_nodes_file
+from capsize.cluster.fetch.executables import UnfitProgram
 from capsize.cluster.system import System
 from capsize.config import BACKENDS, RunConfig, Ssh
 from capsize.errors import BackendError, UsageError, no_such
@@ -91,6 +92,25 @@ def try_node_image(name: str, backend: Backend) -> None:
 
         with suppress(BackendError), closing(connect()) as client, docker_errors(NO_IMAGE):
             node_image(client)
+
+
+def prepared_backend(
+    name: str, choose: Callable[[str], tuple[Backend, str]], prepare: Callable[[Backend], object]
+) -> tuple[Backend, str]:
+    """Return the backend that `choose` makes of `name`, and the reason, after `prepare` has built the system for it.
+
+    "auto" becomes local if the built programs cannot run in Docker.
+    """
+    backend, why = choose(name)
+    try:
+        prepare(backend)
+    except UnfitProgram as error:
+        if name != "auto" or backend.name != "docker":
+            advice = "" if backend.name == "local" else ", or use --backend local"
+            raise UnfitProgram(f"{error}; build it for them{advice}") from None
+        backend, why = choose("local")[0], f"local: {error}"
+        prepare(backend)
+    return backend, why
 
 
 def fallback_backend(config: RunConfig, label: str, backend: Backend, error: BackendError) -> tuple[Backend, str]:

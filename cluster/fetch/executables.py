@@ -6,12 +6,17 @@ from pathlib import Path
 from typing import BinaryIO
 
 from capsize.cluster.fetch.platforms import Platform
+from capsize.errors import AdapterError
 
 ELF_64, MACH_O = b"\x7fELF\x02\x01", (b"\xcf\xfa\xed\xfe", b"\xca\xfe\xba\xbe")
 ELF_MACHINES = {62: "amd64", 183: "arm64"}
 SHT_DYNAMIC = 6
 SECTION = struct.Struct("<4xI16xQQI20x")
 """Of a section header: its type, offset, size, and the number of the section with its strings."""
+
+
+class UnfitProgram(AdapterError):
+    """A program that was built here cannot run on the nodes."""
 
 
 def why_unfit(file: Path, platform: Platform) -> str:

@@ -20,6 +20,8 @@ from capsize.cluster.agent.clocks.programs import why_not_preloaded
 from capsize.cluster.agent.startable import why_not_startable
 from capsize.cluster.client import Client, KeepsClients
 from capsize.cluster.fetch.command_scope import command_folder
+from capsize.cluster.fetch.executables import UnfitProgram, why_unfit
+from capsize.cluster.fetch.platforms import nodes_platform, this_machine
 from capsize.cluster.loading.built_files import build_files
 from capsize.cluster.loading.declarations import REQUESTS
 from capsize.cluster.loading.node_tables import (
@@ -93,6 +95,22 @@ class DescribedSystem(System, KeepsClients):
         for path in self._files:
             if not path.exists():
                 raise AdapterError(f"{self.name}: `files` names {path}, which does not exist")
+        if not self.description.get("containers"):  # these and images have their own libraries
+            self._require_fit([table for table in node_tables(self.description).values() if not has_image(table)])
+
+    def _require_fit(self, tables: Sequence[Mapping[str, Any]]) -> None:
+        """Refuse the files that these nodes start, and those that were built for this machine, if they cannot load."""
+        words = [self._with_options(word) for table in tables for word in table.get("command", [])]
+        for path in self._files if tables else ():
+            installed = f"{{install}}/{path.name}"
+            started = [
+                path / Path(word).relative_to(installed) for word in words if Path(word).is_relative_to(installed)
+            ]
+            for file in filter(Path.is_file, started or [path]):
+                why = why_unfit(file, nodes_platform())
+                if why and (started or not why_unfit(file, this_machine())):
+                    problem = f"{file.name} of `files` {why}, so it cannot run on nodes that are {nodes_platform()}"
+                    raise UnfitProgram(f"{self.name}: {problem}")
 
     def _with_options(self, text: object) -> str:
         """Replace only the placeholders of options: other braces in `build` belong to the shell."""

@@ -13,7 +13,7 @@ from capsize.api.run_config import config_from, hosts_in, system_and_options
 from capsize.cli import options
 from capsize.cli.progress import Progress
 from capsize.cluster.backends.backend import Backend
-from capsize.cluster.backends.choose import backend_for, choose_backend, try_node_image
+from capsize.cluster.backends.choose import backend_for, choose_backend, prepared_backend, try_node_image
 from capsize.cluster.loading.find import make
 from capsize.config import RunConfig, Ssh, check_backend_options, parse_options, words_of
 from capsize.doctor.check_result import CheckResult
@@ -95,13 +95,15 @@ def doctor(
             raise UsageError(f"--nodes: the roles of {system} have {first.node_count} nodes, not {count}")
         backend = backend_for(first, backend)
         try_node_image(backend, choose_backend(backend, "capsize-asks", ssh=ssh)[0])
-        prepare_system(first, choose_backend(backend, "capsize-asks", ssh=ssh)[0])
-        backend_reasons: list[str] = []
+        prepared, why = prepared_backend(
+            backend,
+            lambda name: choose_backend(name, "capsize-asks", ssh=ssh),
+            lambda made: prepare_system(first, made),
+        )
 
         def open_backend(label: str) -> Backend:
-            made, why = choose_backend(backend, label, ssh=ssh)
+            made, _ = choose_backend(prepared.name, label, ssh=ssh)
             made.fit(first)
-            backend_reasons.append(why)
             return made
 
         def show(result: CheckResult) -> None:
@@ -138,7 +140,7 @@ def doctor(
         answer["unchecked"] = [result.check for result in examination.unchecked]
         print(json.dumps({"version": 1, "command": "doctor", **answer, "gains": gains}))
         return 0 if examination.healthy else NEEDS_WORK
-    print(_headline(examination, system, backend_reasons[0]))
+    print(_headline(examination, system, why))
     for line in _details(examination, gains, verbose=verbose):
         print(f"  {terminal_line(line)}")
     if examination.healthy and not only:

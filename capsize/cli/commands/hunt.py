@@ -19,7 +19,7 @@ import click
 from capsize.api.run_config import run_config
 from capsize.cli import options
 from capsize.cli.progress import Progress
-from capsize.cluster.backends.choose import backend_for, backend_for_run
+from capsize.cluster.backends.choose import backend_for, backend_for_run, prepared_backend
 from capsize.cluster.backends.run_manifest import run_manifests
 from capsize.cluster.loading.find import load, make
 from capsize.config import RunConfig, flag_of
@@ -183,8 +183,11 @@ def _short_name(system: str, core: str | None, *, simulated: bool) -> str:
 def _generator(config: RunConfig, log: Callable[[str], object]) -> TestGenerator:
     """Prepare the system, and return what generates its tests."""
     system = make(config.system, config.options)
-    backend, why = backend_for_run(replace(config, backend=backend_for(system, config.backend)), "hunt")
-    prepare_system(system, backend)  # which faults are possible may depend on the built server
+    backend, why = prepared_backend(  # which faults are possible may depend on the built server
+        backend_for(system, config.backend),
+        lambda name: backend_for_run(replace(config, backend=name), "hunt"),
+        lambda backend: prepare_system(system, backend),
+    )
     if (upgraded := make_upgraded(config, system)) is not None:
         with blaming_then():
             prepare_system(upgraded, backend)

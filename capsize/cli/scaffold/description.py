@@ -46,6 +46,8 @@ def words_for(
         "PEER_PORT": "client" if running and "raft" not in running.ports else "raft",
         "CWD": "",
         "COMPOSE": "",
+        # What the runner builds may need a newer glibc or Python than the nodes have in Docker.
+        "BACKEND": "" if isinstance(server, MadeContainers | Dockerfile) else " --backend local",
         "SPEC_CLASS": client.spec_class,
         "LACKS": listed(f for f in FURTHER_OPERATIONS if f not in client.operations),
         "STATUS": "status = true\n" if client.has_status else f"# status = true    # {WITH_STATUS}\n",

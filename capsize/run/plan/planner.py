@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, fields, replace
 from pathlib import Path
 
 from capsize.cluster.backends.backend import Backend
-from capsize.cluster.backends.choose import backend_for_run, fallback_backend
+from capsize.cluster.backends.choose import backend_for_run, fallback_backend, prepared_backend
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.fetch.platforms import fetch_for
 from capsize.cluster.system import System, why_without
@@ -216,10 +216,15 @@ ClusterFactory = Callable[[RunPlan, str], CreatedCluster]
 
 def create_cluster(plan: RunPlan, label: str) -> CreatedCluster:
     """Make the hosts of a run on a real backend. Raises Refused if the plan is impossible there."""
-    backend, why = backend_for_run(plan.config, label)
-    backend.require_room(plan.config.nodes)
-    check_backend(plan, backend)
-    prepare_systems(plan, backend)
+
+    def prepare(backend: Backend) -> None:
+        backend.require_room(plan.config.nodes)
+        check_backend(plan, backend)
+        prepare_systems(plan, backend)
+
+    backend, why = prepared_backend(
+        plan.config.backend, lambda name: backend_for_run(replace(plan.config, backend=name), label), prepare
+    )
     backend.fit(plan.system, plan.upgraded)
     try:
         nodes = backend.create(plan.config.nodes, plan.system.first_node)

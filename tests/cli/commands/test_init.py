@@ -97,6 +97,12 @@ def test_what_is_there_is_used_and_never_replaced(folder: Path, capsys: pytest.C
     assert 'build = "go build -o client client.go && go build -o server ../cmd/kv"' in system
 
 
+def test_the_workflow_runs_a_built_server_on_the_machine_that_built_it(folder: Path) -> None:
+    assert invoke(["init", "--lang", "rust"]) == 0
+    steps = re.findall(r"run: capsize ([^#]*)", (folder / ".github/workflows/capsize.yml").read_text())
+    assert [step.split()[-2:] for step in steps] == [["--backend", "local"]] * 2
+
+
 def test_git_adds_neither_programs_nor_runs(folder: Path) -> None:
     git = ["git", "-c", "init.defaultBranch=main"]
     subprocess.run([*git, "init", "--quiet"], check=True)
@@ -148,6 +154,7 @@ def test_a_client_for_a_known_system_is_written_once_a_language_is_named(
     assert not (folder / "capsize-tests" / "client.py").exists()
     assert make("capsize-tests/system.toml", {}).description["client"] == {"system": "etcd"}
     assert "docker compose create" in Path(".github/workflows/capsize.yml").read_text()
+    assert "--backend" not in Path(".github/workflows/capsize.yml").read_text()
     assert invoke(["init", "--lang", "python"]) == 0
     assert "wrote  capsize-tests/system.toml" in capsys.readouterr().out, "its user has not changed it"
     client = make("capsize-tests/system.toml", {}).description["client"]
