@@ -63,7 +63,7 @@ def _cpu_s(pid: int) -> dict[str, float]:
     seconds: dict[str, float] = {"controller": 0.0, "helpers": 0.0}
     for process in (controller, *controller.children(recursive=True)):
         try:
-            if process is controller or "python" in process.name():
+            if process is controller or process.name().startswith(("python", "capsize-")):
                 seconds["controller" if process is controller else "helpers"] += sum(process.cpu_times()[:2])
         except psutil.NoSuchProcess:
             continue
