@@ -19,6 +19,9 @@ STARTED_KEY = "capsize-doctor-start"
 class ExaminedCluster(Cluster):
     """It also counts as ready if the client does not know the reply to a write, but a read shows the write."""
 
+    stopped_pids = frozenset[int | None]()
+    """The processes that still ran when capsize stopped the cluster to collect its logs. They have not crashed."""
+
     def wait_ready(
         self, timeout_s: float = 30.0, *, write: Callable[[Client], object] | None = None, waiter: Waiter | None = None
     ) -> float:
@@ -40,6 +43,11 @@ class ExaminedCluster(Cluster):
         with suppress(Exception):
             return bool(client.invoke(Invocation("read", write.key)).result == write.value)
         return False
+
+    def stop(self, *, grace_s: float | None = None) -> None:
+        processes = self.at_once(lambda node: node.process()).values()
+        self.stopped_pids = frozenset(each.pid for each in processes if not isinstance(each, Exception) and each.alive)
+        super().stop(grace_s=grace_s)
 
     def kill_all(self) -> list[str]:
         """Kill all nodes with SIGKILL; return the names of those whose process is still there."""

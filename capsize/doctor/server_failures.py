@@ -19,7 +19,7 @@ def crash(cluster: ExaminedCluster, *, excused: Collection[int | None] = ()) -> 
     """Return a sentence if a node's process has ended, unless with one of the `excused` codes."""
     for node in cluster.nodes:
         process = node.process()
-        if process.pid is not None and not process.alive and process.code not in excused:
+        if process.pid not in (None, *cluster.stopped_pids) and not process.alive and process.code not in excused:
             output = cluster.crash_output(node)
             return f"the server crashed on {node.name} (code {process.code}){output and f': {output}'}"
     return None

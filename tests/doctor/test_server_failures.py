@@ -18,7 +18,9 @@ PANIC = "http: panic serving 127.0.0.1:4: nil map\ngoroutine 7 [running]:\npanic
 def session_with(output="", *, alive=True, code=2):
     node = SimpleNamespace(name="n1", process=lambda: SimpleNamespace(pid=5, alive=alive, code=code))
     return SimpleNamespace(
-        cluster=SimpleNamespace(nodes=[node], recent_output=lambda _: output, crash_output=lambda _: output, heal=bool),
+        cluster=SimpleNamespace(
+            nodes=[node], recent_output=lambda _: output, crash_output=lambda _: output, heal=bool, stopped_pids=()
+        ),
         new_workload=lambda: workload_of(Refunds)(1, 1),
         query_until_served=bool,
         restart_all=bool,

@@ -215,4 +215,4 @@ def test_a_client_that_routes_passes_once_it_is_declared():
 @LONG
 @pytest.mark.realtime
 def test_links_that_cannot_be_cut_are_found_with_a_client_that_routes():
-    assert "the cuts miss it" in bad(examined(type("Mistaken", (Routes, wrong.GoesAround), {}), None, "links"))["links"]
+    assert "past a cut" in bad(examined(type("Mistaken", (Routes, wrong.GoesAround), {}), None, "links"))["links"]
