@@ -4,7 +4,6 @@ The program marks such an answer with `unlisted`. capsize keeps that mark at the
 every place that records or prints errors.
 """
 
-import os
 import re
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
@@ -101,7 +100,8 @@ def _shortened(texts: Iterable[str]) -> dict[str, str]:
         else:
             short[text] = text
     for (start, end), group in by_ends.items():
-        differs_at = len(os.path.commonprefix(group))  # noqa: RUF071 (these are no paths)
+        pairs = enumerate(zip(min(group), max(group), strict=False))
+        differs_at = next((at for at, (one, other) in pairs if one != other), len(min(group)))
         for text in group:
             middle = text[max(WINDOW, differs_at - WINDOW // 4) : min(differs_at + WINDOW, len(text) - WINDOW)]
             short[text] = f"{start}*{middle}*{end}"

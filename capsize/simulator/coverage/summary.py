@@ -82,7 +82,8 @@ class Coverage:
 
 def summarize(profiles: Sequence[FileProfile]) -> Coverage:
     """Return the coverage of these files."""
-    folder = posixpath.dirname(posixpath.commonprefix([profile.path for profile in profiles]))
+    folders = [posixpath.dirname(profile.path) for profile in profiles]
+    folder = posixpath.commonpath(folders) if len(set(map(posixpath.isabs, folders))) == 1 else ""
     files = [_summarize_file(profile, folder) for profile in sorted(profiles, key=lambda profile: profile.path)]
     return Coverage(folder, [file for file in files if file.statements])
 
