@@ -133,6 +133,9 @@ def _unpacked_size(path: Path, module: str, packed_bytes: int, _version: tuple[i
                     return size
         except MemoryError:
             raise
+        except ImportError:  # Python builds each of these modules only if the machine has its library
+            problem = f"this Python has no module {module}, which reads such files"
+            raise HistoryError(f"{problem}; unpack the file yourself", where=str(path)) from None
         except Exception as reason:  # each library has its own exceptions
             problem = "is cut" if isinstance(reason, EOFError) else f"is damaged ({reason})"
             raise HistoryError(f"the compressed file {problem}; expected a complete one", where=str(path)) from None
