@@ -10,8 +10,8 @@ See docs/reference/log-format.md.
 
 from typing import Any, NamedTuple
 
+from capsize.history.formats.mapping.raw_answers import NO_FIELD
 from capsize.history.formats.mapping.vocabulary import NO_ERROR, plain
-from capsize.history.formats.mapping.write_answers import NO_FIELD
 
 __all__ = ["Entry", "answer", "call", "operation"]
 

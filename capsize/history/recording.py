@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any, Self
+from typing import Any, NamedTuple, Self
 
 import numpy as np
 import numpy.typing as npt
@@ -59,6 +59,19 @@ class Columns:
         return Columns(*(column[rows] for column in self))
 
 
+class OtherReading(NamedTuple):
+    """Further `fields`, as (part, name), and `words` that a log may need. `question` asks the user for them.
+
+    The last two say which verdict is in doubt if this reading gives the opposite one.
+    """
+
+    question: str
+    fields: Sequence[tuple[str, str]] = ()
+    words: Mapping[str, str] = {}
+    if_valid: bool = True
+    if_invalid: bool = True
+
+
 @dataclass(eq=False, repr=False)
 class Recording:
     """The fields of a `History`.
@@ -83,6 +96,7 @@ class Recording:
     answer_field, unread    the names of the file's field with the answers, and of those that were not read
     answers_have_errors     the field with the answers also has words such as `timeout`
     unchecked_answers       the names of fields with answers of writes and deletes that no model compares
+    other_readings          what else the fields of its cas may mean
     own_fields  row -> the fields of an imported operation that capsize does not read, for the report
     unordered_line  the first line on which a read was answered with a set or an object; 0 without one
     lines, clients  for tables: the line of each operation, and the clients of processes with another name
@@ -124,6 +138,7 @@ class Recording:
     file_times: FileTimes = field(default_factory=FileTimes)
     own_fields: Callable[[int], Mapping[str, Any]] | None = None
     unordered_line: int = 0
+    other_readings: Sequence[OtherReading] = ()
 
     def take(self, rows: npt.NDArray[Any] | list[int] | range) -> Self:
         """Return the history of some rows (indices or a mask); values, nodes and faults are shared."""

@@ -5,8 +5,9 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from capsize.analysis.consistency_model import ConsistencyModel
+from capsize.analysis.consistency_model import ConsistencyModel, by_model
 from capsize.checker.budget import Budget
+from capsize.checker.models import CasRegister, Register
 from capsize.errors import CapsizeError
 from capsize.history.columns import History
 from capsize.history.formats import read_history
@@ -44,6 +45,11 @@ class CheckedLog:
 
     def read_again(self, fields: Sequence[tuple[str, str]], words: Mapping[str, str]) -> History | None:
         """Return the history with further `fields`, as (part, name), and `words`; None if the log does not fit them."""
+        other = self.with_options(fields, words)
+        return None if other is None else other.history
+
+    def with_options(self, fields: Sequence[tuple[str, str]], words: Mapping[str, str]) -> CheckedLog | None:
+        """Return the log as `read_again` reads it."""
         field_paths = dict(self.chosen.fields)
         for part, more in parse_chosen([f"{part}={name}" for part, name in fields]).fields.items():
             field_paths[part] = [*more, *field_paths.get(part, ())]
@@ -52,4 +58,8 @@ class CheckedLog:
             history = read_history(self.path, self.format if self.format_is_named else None, chosen=other)
         except CapsizeError:
             return None
-        return with_reads_for_appends(history) if self.reads_appends else history
+        consistency = self.consistency
+        if consistency.options == ("--model", Register.name) and not self.model_is_named and "cas" in history.asked:
+            consistency = by_model(CasRegister.name)  # in the first reading, each cas was a read
+        history = with_reads_for_appends(history) if self.reads_appends else history
+        return replace(self, chosen=other, history=history, consistency=consistency)

@@ -162,6 +162,7 @@ def _is_open(log: CheckedLog, name: str, values: Sequence[str | None]) -> bool:
     is_shared_id = not has_keys and plain(name.rpartition(".")[2]) == "id" and len(set(given)) < len(given)
     part = None if is_further_name(name) and name in log.history.unread else part_of(name)
     is_unknown = part in (None, "outcome", "error") or ("." in name and part in ("key", "value", "result"))
+    is_unknown = is_unknown or (name == "result" and name in log.history.unread)
     is_read = any(f"{name}.".startswith(f"{path}.") for path in chosen.paths)
     is_settled = is_read or chosen.ignores(name) or only_describes(name, given, has_keys=has_keys)
     return (is_unknown or is_shared_id) and not is_settled

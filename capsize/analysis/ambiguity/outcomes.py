@@ -71,7 +71,9 @@ def question_on_refusals(log: CheckedLog) -> str | None:
         parts = (part for error in errors if log.chosen.error(error) is None for part in segments(error))
         words = [part for part in dict.fromkeys(parts) if may_be_answer(part)]
         if words and log.format != "edn" and log.is_invalid(log.read_again((), dict.fromkeys(words, meaning))):
-            options = " ".join(open_word(word, *dict.fromkeys((meaning, "fail", "info"))) for word in words[:SHOWN])
+            of_cas = ["false"] if meaning == "fail" and "cas" in history.asked else []
+            meanings = dict.fromkeys((meaning, *of_cas, "fail", "info"))
+            options = " ".join(open_word(word, *meanings) for word in words[:SHOWN])
             return f"the verdict depends on the meaning of the error {words[0][:60]!r}; add {options}"
     return None
 
@@ -80,13 +82,14 @@ def question_on_marks(log: CheckedLog, names: Sequence[str]) -> str | None:
     """Ask about a value of an unread field, if the invalid log may be valid when it makes the outcome unknown."""
     history = log.history
     shares_lines = log.format != "operations" and len(set(history.first_lines.tolist())) < len(history)
+    parts = ("ignore", "error", "found", *(["applied"] if "cas" in history.words else []))
     for name in names:
         marked = ((mark, as_unknown(history, rows)) for mark, rows in _marked(history, name))
         for mark, other in _read_as_errors(log, name) if shares_lines else marked:
             if log.may_be_valid(other):
                 return (
                     f"the verdict depends on the meaning of {name!r}, which was not read; add "
-                    f"{open_part(name, 'ignore', 'error', 'found')}, and unless you ignore it, "
+                    f"{open_part(name, *parts)}, and unless you ignore it, "
                     f"{open_word(mark[:200], 'ok', 'fail', 'info', 'false')}"
                 )
     return None

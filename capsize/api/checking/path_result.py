@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 from capsize.analysis.ambiguity.doubts import refuse_other_shapes, refuse_unordered
 from capsize.api.checking.notes import notes_on
 from capsize.class_loader import same_class
-from capsize.errors import CapsizeError, StoreError, UsageError, in_words, line_of
+from capsize.errors import CapsizeError, HistoryError, StoreError, UsageError, in_words, line_of
 from capsize.gc_pause import uncollected
 from capsize.history.columns import History
 from capsize.history.formats import read_history, recognise
@@ -49,6 +49,8 @@ Progress = Callable[[int, int], None]
 REQUIRED_PARTS = ("client", "op", "key", "scope", "value", "result", "start", "end", "duration")
 """A log that lacks the field that --field names for one of these would be misread. Other fields and words, such as
 those of errors, occur only in some logs of a program, and one command must serve them all."""
+
+MAX_ERROR_LENGTH = 1200
 
 
 @dataclass(frozen=True, slots=True)
@@ -268,10 +270,15 @@ def analyze_path(
     except CapsizeError as error:
         refusal = _refusal(path, request, error)
         line = " ".join((str(error) if refusal is None else refusal.headline(error)).split())
+        if len(line) > MAX_ERROR_LENGTH:  # it quotes a huge value; the advice is at its end
+            line = f"{line[: MAX_ERROR_LENGTH // 2]} … {line[-MAX_ERROR_LENGTH // 2 :]}"
         return PathResult(path, error=line, exit_code=error.exit_code, refusal=refusal, exception=error)
     except MemoryError:
         message = f"{path}: not enough memory to check this history; try a shorter one"
         return PathResult(path, error=message, exception=CapsizeError(message))
+    except RecursionError:
+        message = f"{path}: a value is nested too deep; expected a number, a string or a short array"
+        return PathResult(path, error=message, exception=HistoryError(message))
     except Exception as error:  # a bug of capsize must not stop the other files
         import traceback
 
@@ -383,7 +390,7 @@ def _check_file(
     def confirm(verdict: Verdict) -> None:
         if verdict.valid is not True:
             refuse_other_shapes(history, consistency)
-        may_hide_answers = format != "edn" or bool(history.unread or history.unchecked_answers)
+        may_hide_answers = format != "edn" or any((history.unread, history.unchecked_answers, history.other_readings))
         if format in ("operations", "json", "edn") and (
             verdict.valid is False or (verdict.valid is True and may_hide_answers)
         ):

@@ -22,7 +22,7 @@ from capsize.history.formats.jepsen.events import events_of_maps, read_jepsen_ev
 from capsize.history.formats.json_text import json_values
 from capsize.history.formats.jsonl import check_history_version
 from capsize.history.formats.mapping.event_errors import answer_to_no_key, found_no_key
-from capsize.history.formats.mapping.event_fields import OWN, EventNames, Settled, other_name
+from capsize.history.formats.mapping.event_fields import OWN, Apart, EventNames, Settled, other_name
 from capsize.history.formats.mapping.omissions import Omissions
 from capsize.history.formats.mapping.options import NOTHING_CHOSEN, Chosen
 from capsize.history.formats.mapping.unread import with_omissions
@@ -145,6 +145,8 @@ def _value(value: Any) -> Any:
     """Return a value with tuples for arrays, and with the likely keys of a map, which JSON made strings."""
     if type(value) is Settled:
         return Settled(_value(value.answer))
+    if type(value) is Apart:
+        return Apart(_value(value.answer), _value(value.value))
     if isinstance(value, list):
         items = tuple(map(_value, value))
         return (_word(items[0]), *items[1:]) if len(items) == 3 and _word(items[0]) in MICRO else items

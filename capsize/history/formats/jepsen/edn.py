@@ -51,6 +51,6 @@ def _events(path: Path, blocks: Blocks, chosen: Chosen, omitted: Omissions) -> I
                         maps.append((first, named))
             yield events_of_maps(maps)
         reader.finish()
-        omitted.fields.update(dict.fromkeys(name for name in reader.unread if name not in OWN))
+        omitted.fields.update(dict.fromkeys(name for name in reader.unread if name not in OWN - {"result"}))
     except EdnError as reason:
         raise HistoryError(str(reason), where=f"{path}:{line}") from None

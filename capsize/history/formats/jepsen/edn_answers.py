@@ -13,7 +13,7 @@ from capsize.errors import HistoryError
 from capsize.history.columns import History
 from capsize.history.formats.append_answers import OWN_FIELD, rows_with_whole_value
 from capsize.history.formats.jepsen.edn_values import is_pair
-from capsize.history.formats.mapping.write_answers import entries_of
+from capsize.history.formats.mapping.raw_answers import entries_of
 from capsize.history.operation import OK
 from capsize.history.previous import CHANGES
 from capsize.history.value_table import NONE
@@ -50,8 +50,6 @@ def with_answers_separated(history: History) -> History:
     repeats = ~history.has_f(COMPARED) & ((result == value) | (result == NONE))
     confirmed = unclear & (repeats | history.has_f(SILENT))
     result[confirmed] = NONE
-    if np.any(swapped := confirmed & history.has_f(["cas"])):
-        result[swapped] = table.code(True)
     rows = np.flatnonzero(unclear & ~confirmed)
     counted = len(rows) > 0 and _counts(history)
     known: dict[tuple[int, ...], tuple[int, int]] = {}
@@ -90,7 +88,9 @@ def meaning(f: str, asked: Any, answered: Any, *, counted: bool = False) -> tupl
     """
     match answered:
         case ((mark, answer),) if mark == OWN_FIELD:
-            return asked, answer
+            if f != "add" or counted:
+                return asked, answer
+            answered = answer
         case _:
             pass
     if entries_of(answered) and (f == "cas" or f in CHANGES):
@@ -131,9 +131,9 @@ def _swapped(asked: Any, answered: Any) -> tuple[Any, Any]:
     if answered is False or answered is True:
         return asked, answered
     if answered in YES:
-        return asked, True
+        return asked, None
     if is_pair(answered):
-        return answered, True
+        return answered, None
     raise OddAnswer(f"cas {in_edn(asked)} was answered {in_edn(answered)}; expected [old new], true or false")
 
 

@@ -18,11 +18,13 @@ class Form:
 
     independent   [key value], from `jepsen.independent`; a cas may be [key old new]
     versioned     [version value], from tests of etcd; the version is ignored
+    bare_answers  an answer in a field of its own has no key and no version
     time_unit_ns  the assumed unit of times with a fraction; 0 if all times are whole
     """
 
     independent: bool = False
     versioned: bool = False
+    bare_answers: bool = False
     time_unit_ns: int = 0
 
     def refuse_other(self, f: str, key: Any, value: Any) -> None:

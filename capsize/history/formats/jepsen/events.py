@@ -15,6 +15,7 @@ from capsize.errors import HistoryError
 from capsize.history.assembly.pairing import Events, Pairing
 from capsize.history.columns import History
 from capsize.history.file_times import SHOWN_UNITS
+from capsize.history.formats.append_answers import OWN_FIELD
 from capsize.history.formats.jepsen.clients import NO_PROCESS, Clients
 from capsize.history.formats.jepsen.drains import without_drains
 from capsize.history.formats.jepsen.edn_answers import KeyAnswered, in_edn, with_answers_separated
@@ -23,6 +24,7 @@ from capsize.history.formats.jepsen.edn_values import (
     Form,
     OtherForm,
     asks_for_keys,
+    is_pair,
     is_transaction,
     names_keys,
     old_and_new,
@@ -31,7 +33,7 @@ from capsize.history.formats.jepsen.event_times import with_whole_times
 from capsize.history.formats.jepsen.faults import convert_nemesis_events
 from capsize.history.formats.jepsen.only_answers import OnlyAnswers
 from capsize.history.formats.mapping.event_errors import answer_to_no_key, found_no_key
-from capsize.history.formats.mapping.event_fields import Settled
+from capsize.history.formats.mapping.event_fields import Apart, Settled
 from capsize.history.formats.mapping.omissions import Omissions
 from capsize.history.formats.mapping.options import READS, Chosen
 from capsize.history.formats.mapping.vocabulary import NO_ERROR, plain
@@ -40,6 +42,7 @@ from capsize.history.operation import Unordered, freeze
 _VECTORS = (list, tuple)
 _COMPARED = ("invoke", "ok")
 """Types of events whose values count."""
+_COUNTING = ("add", "incr", "decr")
 
 
 def events_of_columns(lines: Sequence[int], columns: Mapping[str, list[Any]]) -> Events:
@@ -133,6 +136,7 @@ class _Values:
         if set(map(type, events.f)) - {str, type(None)}:
             at = next(at for at, f in enumerate(events.f) if not isinstance(f, str | None))
             raise self._pairing.error(f"f is {events.f[at]!r}; expected a keyword", events.line[at])
+        self._take_answers_apart(events)
         settled = self._settled(events)
         self._note_overruled(events)
         self._unwrap(events)
@@ -149,6 +153,22 @@ class _Values:
             self._refuse_other_reads(events, rows)
         if self._form.independent:
             self._refuse_other_keys(events, rows)
+
+    def _take_answers_apart(self, events: Events) -> None:
+        """Make each answer in a field of its own the value of its event. Raises OtherForm."""
+        form = self._form
+        for at, apart in enumerate(events.value) if Apart in set(map(type, events.value)) else ():
+            if type(apart) is not Apart:
+                continue
+            answer, value = apart
+            if type(answer) is int and events.f[at] in _COUNTING:  # it may equal the argument, and is still an answer
+                events.value[at] = Settled(((OWN_FIELD, answer),))
+            elif form.bare_answers:
+                events.value[at] = Settled(answer)
+            elif not (form.independent or form.versioned) or _repeats_form(answer, value, form):
+                events.value[at] = answer
+            else:
+                raise OtherForm(replace(form, bare_answers=True))
 
     def _note_overruled(self, events: Events) -> None:
         """Note the errors of ok events."""
@@ -248,6 +268,11 @@ class _Values:
             if kind == "ok" and table.find(key) != asked[row]:
                 problem = f"{f} was answered for the key {key!r:.60}"
                 raise self._pairing.error(f"{problem}; expected {table[asked[row]]!r}, for which it was asked", line)
+
+
+def _repeats_form(answer: Any, value: Any, form: Form) -> bool:
+    """Return whether an answer is a pair, with the same key as the `value` beside it."""
+    return is_pair(answer) and (not form.independent or not is_pair(value) or answer[0] == value[0])
 
 
 def _first_unordered(events: Events) -> int:

@@ -5,8 +5,8 @@ from typing import Any
 
 from capsize.history.formats.mapping.omissions import Omissions
 from capsize.history.formats.mapping.options import READS, Chosen, segments
+from capsize.history.formats.mapping.raw_answers import absent_result
 from capsize.history.formats.mapping.vocabulary import is_nothing
-from capsize.history.formats.mapping.write_answers import absent_result
 from capsize.history.operation import Value
 from capsize.history.previous import CHANGES
 

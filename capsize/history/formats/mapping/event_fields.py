@@ -9,10 +9,12 @@ from typing import Any, NamedTuple
 from capsize.errors import HistoryError, UsageError
 from capsize.history.formats.append_answers import OWN_FIELD
 from capsize.history.formats.jepsen.edn_values import is_transaction
+from capsize.history.formats.mapping.cas_answers import may_be_mismatch
 from capsize.history.formats.mapping.event_errors import DENIED_LOOKUPS, LOOKUPS, answer_to_no_key
 from capsize.history.formats.mapping.field_names import is_further_name, part_of
 from capsize.history.formats.mapping.omissions import Omissions, shown
 from capsize.history.formats.mapping.options import READS, Chosen, blank, fields_beside, open_word, opened, scoped
+from capsize.history.formats.mapping.raw_answers import NO_FIELD, entries_of, fields_result
 from capsize.history.formats.mapping.vocabulary import (
     DENIALS,
     NO_ERROR,
@@ -25,7 +27,6 @@ from capsize.history.formats.mapping.vocabulary import (
     means_absent,
     plain,
 )
-from capsize.history.formats.mapping.write_answers import NO_FIELD, fields_result
 from capsize.history.operation import OUTCOME_CODES, freeze
 from capsize.history.previous import CHANGES
 
@@ -38,7 +39,8 @@ NEMESES = ("nemesis", ":nemesis")
 _NAMES = {"client": "process", "op": "f", "outcome": "type", "start": "time", "end": "time"}
 _HEAD: tuple[Part, ...] = ("client", "op", "outcome")
 _ON_CALLS = frozenset({"key", "value", "old"})
-_ABOUT_BEFORE: tuple[Part, ...] = ("previous", "found", "applied", "deleted")
+_FLAGS: tuple[Part, ...] = ("found", "applied", "deleted")
+_ABOUT_BEFORE: tuple[Part, ...] = ("previous", *_FLAGS)
 _ON_ANSWERS = frozenset({"result", "error", *_ABOUT_BEFORE})
 _CONFIRMING = frozenset({"write", "put", "append", "enqueue", "delete", "release"})
 """Operations whose answers are no values that they read."""
@@ -68,6 +70,13 @@ class Settled(NamedTuple):
     answer: Any
 
 
+class Apart(NamedTuple):
+    """An answer in a field of its own, which may lack the key that the `value` on its line has."""
+
+    answer: Any
+    value: Any
+
+
 class EventNames:
     """Gives the events of one file our names and words.
 
@@ -84,8 +93,6 @@ class EventNames:
         self._nameless = False
         """Whether calls have no process, so that their answers have none either."""
         self._ended = Counter[Any]()
-        self._cas_lines: dict[bool, int] = {}
-        """Whether a cas has a field with its answer -> the first line of such a cas."""
 
     def is_marker(self, event: Mapping[str, Any], line: int) -> bool:
         """Return whether a record without a process only marks a phase or describes the run; it is noted."""
@@ -126,9 +133,11 @@ class EventNames:
 
     def _take(self, named: dict[str, Any], event: Mapping[str, Any], name: str) -> bool:
         """Read a field by the table of names; return False if nothing reads or ignores it."""
-        if self.chosen.ignores(name) or any(f"{path}.".startswith(f"{name}.") for path in self._paths):
-            return True
         part = other_name(name)
+        is_shared = part == "found" and self.omitted.names.get("applied") == name and "found" not in self.chosen.fields
+        is_chosen = any(f"{path}.".startswith(f"{name}.") for path in self._paths)
+        if self.chosen.ignores(name) or (is_chosen and not is_shared):
+            return True
         if not part or part in self.chosen.fields or (part in ("client", "op") and _NAMES[part] in named):
             return False
         if part in named and (part not in event or name.lower() == part):
@@ -193,11 +202,17 @@ class EventNames:
             named["value"] = self._expecting_nothing(named["value"])
         was_info = named.get("type") in ("info", ":info")
         self._settle(named, f, meaning, named.get("type"), word=named.get("type"))
-        if named.get("type") in ("ok", ":ok") and meaning not in ("nothing", "false"):
-            self._read_answer(named, f, before, line)
+        is_answered = named.get("type") in ("ok", ":ok") and meaning not in ("nothing", "false")
+        flags: dict[Part, bool | None] = dict.fromkeys(_FLAGS)
+        for part in _FLAGS if before else ():
+            if (is_answered or (f == "cas" and part == "found")) and (part != "deleted" or f == "delete"):
+                flags[part] = self._flag(named, f, before.get(part), line)
+        if is_answered:
+            self._read_answer(named, f, before, flags, line)
         self._settle(named, f, chosen.error(named.get("error")), None, word=named.get("error"))
-        if f == "cas" and named.get("type") == "ok" and _is_false(named.get("result")):
-            self._read_found_value(named, before.get("previous"), answer)
+        if f == "cas":
+            is_open = meaning is None and chosen.error(named.get("error")) is None
+            self._hand_over_cas(named, before, flags, answer, is_open=is_open)
         if "error" in chosen.fields and named.get("type") in ("ok", ":ok") and f in _CONFIRMING:
             self._refuse_open_error(named.get("error"), f, line)
         if named.get("type") == "info" and not was_info:
@@ -205,17 +220,40 @@ class EventNames:
         if not self.own and "result" in named:
             answer = named.pop("result")
             if named.get("type") in ("ok", ":ok") and (f not in _CONFIRMING or type(answer) is Settled):
-                named["value"] = answer
+                named["value"] = answer if type(answer) is Settled else Apart(answer, named.get("value"))
 
-    def _read_found_value(self, named: dict[str, Any], previous: Any, answer: Any) -> None:
-        """Give a cas that did not swap the value that it found, or note an answer that may be this value."""
-        if self.chosen.ignores("previous"):
+    def _hand_over_cas(
+        self,
+        named: dict[str, Any],
+        before: Mapping[Part, Any],
+        flags: Mapping[Part, bool | None],
+        answer: Any,
+        *,
+        is_open: bool,
+    ) -> None:
+        """Put the fields of a cas into its result. `is_open`: no word of the user has settled its outcome."""
+        result, kind = named.get("result"), str(named.get("type")).removeprefix(":")
+        entries = entries_of(result.answer if type(result) is Settled else result)
+        previous = NO_FIELD if self.chosen.ignores("previous") else before.get("previous", NO_FIELD)
+        if kind != "ok":
+            self.omitted.failed_cas_found_key |= bool(flags["found"])
+            is_value = previous is not NO_FIELD and not isinstance(previous, bool | list | tuple | None)
+            if is_value and is_open and (kind == "fail" or may_be_mismatch(named.get("error"))):
+                self._answer_is(named, fields_result(previous, failed=(kind, str(named.get("error") or kind))))
             return
-        if previous is not None:
-            self._answer_is(named, fields_result(previous, False))
-        elif answer is not None and not isinstance(answer, bool | list | tuple) and self.chosen.answer(answer) is None:
+        if "absent" in entries or "previous" in entries or "found" in entries:
+            return
+        applied = flags["applied"] if flags["applied"] is not None or not isinstance(result, bool) else result
+        ended = entries.get("ended", _truth_in(named.get("value")))
+        if previous is answer and (isinstance(answer, bool) or plain(answer) == "ok"):
+            previous = NO_FIELD
+        if previous is NO_FIELD and False in (applied, ended) and _may_be_value(answer, self.chosen):
             self.omitted.add_answer("cas", answer)
             self.omitted.answer_fields.update(dict.fromkeys(("value", "result", "output")))
+        if entries or previous is not NO_FIELD or applied is not None or flags["found"] is not None:
+            error = named.get("error") if is_open else None
+            self._answer_is(named, fields_result(previous, flags["found"], applied, ended))
+            named["error"] = error
 
     def _refuse_open_error(self, error: Any, f: str, line: int) -> None:
         """Raise HistoryError if the field that the user named as the error contradicts an ok event."""
@@ -248,7 +286,7 @@ class EventNames:
             outcome = str(named.get("type")).removeprefix(":")
             self._answer_is(named, answer_to_no_key(f, outcome if is_answer or outcome == "fail" else "info"))
         elif meaning == "false" and f == "cas":
-            self._answer_is(named, False)
+            self._answer_is(named, fields_result(ended=False))
         elif meaning in ("nothing", "false"):
             named["type"] = "info" if kind is not None and kind not in OUTCOME_CODES else named.get("type")
         elif meaning in OUTCOMES and (kind is not None or OUTCOMES[meaning] != OUTCOME_CODES["ok"]):
@@ -258,15 +296,12 @@ class EventNames:
         """Make a completion an ok event with this answer."""
         named |= {"type": "ok", "result": answer if self.own else Settled(answer), "error": None}
 
-    def _read_answer(self, named: dict[str, Any], f: str, before: Mapping[Part, Any], line: int) -> None:
+    def _read_answer(
+        self, named: dict[str, Any], f: str, before: Mapping[Part, Any], flags: Mapping[Part, bool | None], line: int
+    ) -> None:
         """Read the words in the answer of an ok event, and the fields that say what it found."""
         field = "result" if "result" in named or self.own else "value"
         answer = named.get(field)
-        flags = {part: self._flag(named, f, before.get(part), line) for part in ("found", "applied")}
-        flags["deleted"] = self._flag(named, f, before.get("deleted"), line) if f == "delete" else None
-        swapped = flags["applied"]
-        if swapped is None and (not isinstance(answer, bool) or "found" in self.chosen.fields):
-            swapped = flags["found"]
         previous = before.get("previous", None if "previous" in self.omitted.names else NO_FIELD)
         meaning = None if answer is None else self.chosen.answer(answer)
         if f == "cas" and answer is False and meaning in ("nothing", "ok"):  # the user means other operations
@@ -280,20 +315,14 @@ class EventNames:
             self._settle(named, f, "info" if meaning == "false" and f in _CONFIRMING else meaning, None, word=answer)
         elif f in _CONFIRMING and field == "result" and not self.own and (previous is NO_FIELD or previous != answer):
             self._keep_or_note(named, f, answer)
-        if named["type"] not in ("ok", ":ok") or meaning == "nothing":
+        if named["type"] not in ("ok", ":ok") or meaning == "nothing" or f == "cas":
             return
         if f in CHANGES:
             self._read_change(named, f, previous, flags, line)
         elif f in READS and flags["found"] is False:
             self._answer_is(named, None)
-        elif f == "cas" and previous is not NO_FIELD:
-            self._answer_is(named, fields_result(previous, answer if isinstance(answer, bool) else swapped))
-        elif f == "cas" and swapped is not None:
-            self._answer_is(named, swapped)
         elif f not in READS and False in (flags["found"], flags["applied"]):
             self.omitted.add_answer(f, False)
-        if f == "cas" and self.chosen.error(named.get("error")) is None:
-            self._complete_cas(named, line, answered=named.get("result") is not None)
 
     def _flag(self, named: dict[str, Any], f: str, item: Any, line: int) -> bool | None:
         """Return a field such as `found` as true or false. A word for an outcome in it settles the outcome."""
@@ -322,7 +351,7 @@ class EventNames:
         self.omitted.answer_fields.update(dict.fromkeys(("result", "output")))
 
     def _read_change(
-        self, named: dict[str, Any], f: str, previous: Any, flags: Mapping[str, bool | None], line: int
+        self, named: dict[str, Any], f: str, previous: Any, flags: Mapping[Part, bool | None], line: int
     ) -> None:
         """Give a write, an append or a delete the result that its fields make."""
         found = flags["deleted"] if f == "delete" and flags["deleted"] is not None else flags["found"]
@@ -342,21 +371,17 @@ class EventNames:
             problem = f"this {f} is ok, but answered {shown(answer)}: did it happen?"
             raise HistoryError(f"{problem} Add {open_word(answer, 'ok', 'fail', 'info')}", where=f"{self.path}:{line}")
 
-    def _complete_cas(self, named: dict[str, Any], line: int, *, answered: bool) -> None:
-        """Raise HistoryError if only some cas have a field with their answer, and `--word` does not say why."""
-        if named.get("result") is None and (meaning := self.chosen.answer(None)) in TRUTHS:
-            self._answer_is(named, TRUTHS[str(meaning)])
-        elif answered or not isinstance(named.get("value"), bool):
-            self._cas_lines.setdefault(answered, line)
-        if len(self._cas_lines) > 1:
-            problem = (
-                f"this cas has no answer, but others have one; say what it means: {open_word(None, 'true', 'false')}"
-            )
-            raise HistoryError(problem, where=f"{self.path}:{self._cas_lines[False]}")
+
+def _truth_in(value: Any) -> bool | None:
+    """Return the answer of a cas whose value is true or false, also after a key; None for other values."""
+    if isinstance(value, list | tuple) and len(value) == 2 and not isinstance(value[0], bool | None):
+        value = value[1]
+    return value if isinstance(value, bool) else None
 
 
-def _is_false(result: Any) -> bool:
-    return (result.answer if type(result) is Settled else result) is False
+def _may_be_value(answer: Any, chosen: Chosen) -> bool:
+    """Return whether the answer of a cas is neither its argument nor a word."""
+    return not isinstance(answer, bool | list | tuple | None) and chosen.answer(answer) is None
 
 
 def _confirms(answer: Any, value: Any) -> bool:

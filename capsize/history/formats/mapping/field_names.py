@@ -9,6 +9,7 @@ from capsize.history.formats.mapping.options import Chosen, FieldPath
 from capsize.history.formats.mapping.vocabulary import (
     DESCRIBING,
     FIELDS,
+    FOUND_VALUE,
     FURTHER_PARTS,
     PARTS,
     PLACES,
@@ -62,6 +63,16 @@ def part_of(name: str) -> Part | None:
 def is_in_answer(name: str) -> bool:
     """Return whether a column is a field of an object such as `Output`."""
     return name.rpartition(".")[0].lower() in _ANSWER_OBJECTS
+
+
+def is_flag_name(name: str) -> bool:
+    """Return whether a field is called like an outcome that is true or false."""
+    return plain(name.rpartition(".")[2]) in ("ok", "success", "succeeded")
+
+
+def may_be_found_value(name: str) -> bool:
+    """Return whether a field is called like the value that a cas found."""
+    return part_of(name) == "previous" or bool(FOUND_VALUE.fullmatch(plain(name.rpartition(".")[2])))
 
 
 def is_further_name(name: str) -> bool:

@@ -7,6 +7,7 @@ from typing import Any
 
 from capsize.history.formats.mapping.options import READS, blank, open_word, segments
 from capsize.history.formats.mapping.vocabulary import CONDITIONS, NO_SUCCESS, UNANSWERED, Part, plain
+from capsize.history.recording import OtherReading
 
 SHOWN = 3
 
@@ -23,6 +24,8 @@ class Omissions:
     overruled   the error of an operation that counts as ok -> how often
     other       further notes
     answer_fields   the fields with answers of writes and deletes that are not checked
+    failed_cas_found_key    `found` is true for a cas that is not ok
+    readings    what else the fields of a cas may mean
     names       for events: the fields that were read as `previous`, `found`, `applied` and `deleted`
     """
 
@@ -34,6 +37,8 @@ class Omissions:
     sample: Any = None
     overruled: Counter[str] = field(default_factory=Counter[str])
     other: list[str] = field(default_factory=list[str])
+    failed_cas_found_key: bool = False
+    readings: list[OtherReading] = field(default_factory=list[OtherReading])
     names: dict[Part, str] = field(default_factory=dict[Part, str])
     answer_fields: dict[str, None] = field(default_factory=dict[str, None])
 

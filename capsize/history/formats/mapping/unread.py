@@ -20,7 +20,7 @@ SHOWN = 8
 
 def with_omissions(history: History, path: Path, kind: Kind, chosen: Chosen, omitted: Omissions) -> History:
     """Return a history of events that knows what its reader left out."""
-    history = with_write_answers(history, omitted.names, chosen, omitted)
+    history = with_write_answers(history, omitted.names, chosen, omitted, is_table=False)
     history.reading, history.unread = omitted.notes(), tuple(omitted.fields)
     history.unchecked_answers += tuple(omitted.answer_fields)
     own = {name.partition(".")[0] for name in (*omitted.fields, *omitted.answer_fields, *chosen.ignored)}

@@ -169,6 +169,8 @@ UNITS = {
 """Units of times at the ends of names and durations, in nanoseconds."""
 NULLS = frozenset({"", "null", "NULL", "nil", "None", "<nil>", "(nil)", "NaN", "nan"})
 """Cells without a value."""
+ZEROS = (0, "0")
+"""What Go writes into a numeric field without a value."""
 _SIGNS = re.compile(r"[^\w-]+|_+|-(?!\d)")
 
 
@@ -212,6 +214,8 @@ PROBLEMS = re.compile(
 """Parts of answers that may be error messages."""
 BEFORE = re.compile(r"(?:^|[._ ])(?:prev|prior|before|old|was|replac)", re.IGNORECASE)
 """Matches names of fields that may have the value before a write, even if no client wrote their values."""
+FOUND_VALUE = re.compile("(?:curr?|current|actual|existing|witness|prior|before|was)(?:val|value)?")
+"""Further names of fields that may have the value that a cas found."""
 CONDITIONS = re.compile("mismatch|conflict|precondition|version|compar", re.IGNORECASE)
 """Parts of errors that may be an answer: the condition of a cas or a write did not hold."""
 EXPIRY = re.compile("ttl|expir|lease")

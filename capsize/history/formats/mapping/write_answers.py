@@ -1,9 +1,8 @@
 """Decide what the answers of a log's writes, appends and deletes say about the value before them.
 
-Readers put what they find into the result: the fields for the previous value and for `found` (`fields_result`), or that
-the operation was answered "not found" (`absent_result`). Only the whole log shows what such a field means: programs
-also fill it, with null or false, for operations that have no such answer. The results end as those of
-`history.previous`.
+Readers put what they find into the result (`raw_answers.py`). Only the whole log shows what such a field means:
+programs also fill it, with null or false, for operations that have no such answer. The results end as those of
+`history.previous`, and as true or false for a cas (`cas_answers.py`).
 """
 
 from collections.abc import Mapping
@@ -13,37 +12,18 @@ from typing import Any
 import numpy as np
 
 from capsize.errors import HistoryError
-from capsize.history.assembly.ordering import rearranged
 from capsize.history.columns import History
-from capsize.history.edits import as_unknown, merged, with_cells
+from capsize.history.formats.mapping.answer_edits import AnswerEdits
+from capsize.history.formats.mapping.cas_answers import Cas, CasLog, NoAnswer, cas_meanings
 from capsize.history.formats.mapping.omissions import Omissions, shown
 from capsize.history.formats.mapping.options import Chosen, blank, option
+from capsize.history.formats.mapping.raw_answers import entries_of
 from capsize.history.formats.mapping.vocabulary import NULLS, Part, means_absent
-from capsize.history.operation import OK, Outcome, Unordered, Value
+from capsize.history.operation import OK, Value
 from capsize.history.previous import CHANGES, found_result, previous_result
 from capsize.history.value_table import NONE
 
-NO_FIELD: Any = object()
 _EMPTY = NULLS | {"-"}
-_NAMES = frozenset({"absent", "found", "previous"})
-
-
-def fields_result(previous: Any, found: bool | None) -> Value:
-    """Return the result of an operation with these fields; `previous` is NO_FIELD if the log has none."""
-    entries: list[tuple[str, Any]] = [] if found is None else [("found", found)]
-    return Unordered(entries if previous is NO_FIELD else [*entries, ("previous", previous)]) or None
-
-
-def absent_result(outcome: Outcome) -> Value:
-    """Return the result of an operation that found no key. `outcome` says whether its change happened all the same."""
-    return Unordered((("absent", outcome),))
-
-
-def entries_of(result: Any) -> dict[str, Any]:
-    """Return the entries of a result that these functions made; nothing for other results."""
-    if isinstance(result, tuple) and all(isinstance(each, tuple) and len(each) == 2 for each in result):
-        return dict(result) if _NAMES.issuperset(name for name, _ in result) else {}
-    return {}
 
 
 def cas_pairs(history: History) -> list[tuple[Any, ...]]:
@@ -57,37 +37,57 @@ def written_values(history: History) -> set[Any]:
     return {new for _, new in cas_pairs(history)}.union(*values) - {None}
 
 
-def with_write_answers(history: History, names: Mapping[Part, str], chosen: Chosen, omitted: Omissions) -> History:
+def with_write_answers(
+    history: History, names: Mapping[Part, str], chosen: Chosen, omitted: Omissions, *, is_table: bool
+) -> History:
     """Return the history whose models can check these answers. `names` has the log's fields. Raises HistoryError."""
-    columns = history.columns
-    rows = np.flatnonzero(history.has_f([*CHANGES, "cas"]) & (columns.outcome == OK) & (columns.result != NONE))
-    is_flag = np.isin(columns.result[rows], [history.table.find(truth) or NONE for truth in (True, False)])
-    rows = rows[~(is_flag & history.has_f(["cas"])[rows])]
-    if not len(rows):
+    columns, code = history.columns, history.table.code
+    is_cas = history.has_f(["cas"])
+    changes = np.flatnonzero(history.has_f(CHANGES) & (columns.outcome == OK) & (columns.result != NONE)).tolist()
+    if not changes and not is_cas.any():
         return history
-    answers = _WriteAnswers(history, rows.tolist(), names, chosen, omitted)
-    result = columns.result.copy()
-    code = history.table.code
+    swaps = _alike(history, np.flatnonzero(is_cas & (columns.outcome == OK)).tolist())
+    answers = _WriteAnswers(history, [*changes, *(rows[0] for rows in swaps)], names, chosen, omitted)
+    edits = answers.edits
     common = {id(each): code(each) for each in map(found_result, (True, False))}  # coding an object is slow
-    result[rows] = [common.get(id(each)) or code(each) for each in map(answers.result, rows.tolist())]
-    return _with_reads(history.with_columns(result=result), answers.reads, answers.pending, omitted)
+    edits.result[changes] = [common.get(id(each)) or code(each) for each in map(answers.result, changes)]
+    if is_cas.any():
+        answers.read_cas(swaps, is_table=is_table)
+    return replace(edits.applied(omitted), other_readings=omitted.readings)
+
+
+def _alike(history: History, rows: list[int]) -> list[list[int]]:
+    """Return groups of cas with the same answer. Those that say what they found stay alone."""
+    by_result: dict[int, list[int]] = {}
+    for row, code in zip(rows, history.columns.result[rows].tolist(), strict=True):
+        by_result.setdefault(code, []).append(row)
+    groups: list[list[int]] = []
+    for code, group in by_result.items():
+        groups += (
+            [group] if entries_of(history.table[code]).keys() <= {"applied", "ended"} else [[row] for row in group]
+        )
+    return groups
 
 
 class _WriteAnswers:
-    """The answers of some rows. `result` collects the rows that only read, and those whose write is `pending`."""
+    """The answers of some rows, and the `edits` that let the models check them."""
 
     def __init__(
         self, history: History, rows: list[int], names: Mapping[Part, str], chosen: Chosen, omitted: Omissions
     ) -> None:
-        self.history, self.names, self.chosen, self.omitted = history, names, chosen, omitted
-        self.reads, self.pending = list[int](), list[int]()
+        self.history, self.chosen, self.omitted = history, chosen, omitted
+        self.all_names = names
+        self.names = names if chosen.function is None else {}
+        """The fields that may be fillers; those of a function are not."""
+        self.edits = AnswerEdits(history)
         self.written = written_values(history)
         self.are_single = "append" not in history.asked and not any(isinstance(each, tuple) for each in self.written)
         self.entries = {row: entries_of(self._cell("result", row)) for row in rows}
         by_operation: dict[str, list[int]] = {}
         for row in rows:
-            by_operation.setdefault(history.words[history.columns.f.item(row)], []).append(row)
+            by_operation.setdefault(self._f(row), []).append(row)
         self.with_previous = self._with_previous(by_operation)
+        by_operation.pop("cas", None)
         self.with_found = self._with_found(by_operation)
         deletes = by_operation.get("delete", [])
         bare = {repr(self._cell("result", row)).strip("'") for row in deletes if not self.entries[row]}
@@ -99,6 +99,9 @@ class _WriteAnswers:
     def _cell(self, column: str, row: int) -> Any:
         return self.history.table[getattr(self.history.columns, column).item(row)]
 
+    def _f(self, row: int) -> str:
+        return self.history.words[self.history.columns.f.item(row)]
+
     def _is_absent(self, row: int) -> bool:
         answer = self._cell("result", row)
         return "absent" in self.entries[row] or (isinstance(answer, str) and self._is_word_for_absent(answer))
@@ -109,6 +112,10 @@ class _WriteAnswers:
     def _previous(self, row: int) -> Any:
         """Return the value in the field for it, with None for the words for nothing."""
         value = self.entries[row].get("previous")
+        if isinstance(value, tuple) and len(value) == 2 and self.names.get("previous") == "value":
+            value = value[1] if value[0] is not None and value[0] == self._cell("key", row) else value  # [key value]
+        if isinstance(value, tuple) and value == self._cell("value", row) and self._f(row) == "cas":
+            return None
         if isinstance(value, tuple) and self.are_single:
             problem = f"the previous value {shown(value)} looks different from what was written"
             advice = f"{option('previous', self.names.get('previous', 'previous'))}.{blank('NAME')}"
@@ -131,19 +138,16 @@ class _WriteAnswers:
             advice = f"if it is the value before, add {option('previous', name)}"
             self.omitted.other.append(f"not checked: {name!r}, because no client wrote its values; {advice}")
             return set()
-        echoes = {f for f in with_values - {"delete"} if all(self._repeats_argument(row) for row in given[f])}
-        reporting = (with_values or set(given)) - echoes
+        echoes = {f for f in with_values - {"delete", "cas"} if all(map(self._repeats_argument, given[f]))}
+        reporting = (with_values or ({"cas"} if "cas" in self.history.asked else set(given))) - echoes
         for f in given.keys() - reporting - echoes - {"cas"}:
             self.omitted.other.append(
                 f"not checked: {self.names['previous']!r} is empty for every {f}, so it is no answer there"
             )
-        return reporting
+        return reporting | {"cas"}
 
     def _repeats_argument(self, row: int) -> bool:
-        """Return whether the field for the previous value only has the value to write. A cas may leave it empty."""
-        previous, value = self._previous(row), self._cell("value", row)
-        is_cas = self.history.words[self.history.columns.f.item(row)] == "cas" and isinstance(value, tuple)
-        return previous == value or (is_cas and (previous is None or value[1:] == (previous,)))
+        return bool(self._previous(row) == self._cell("value", row))
 
     def _with_found(self, by_operation: Mapping[str, list[int]]) -> set[str]:
         """Return the operations whose flag says whether the key existed: not those for which it is always the same."""
@@ -166,20 +170,16 @@ class _WriteAnswers:
 
     def result(self, row: int) -> Value:
         """Return the result of a row for the models."""
-        f, entries = self.history.words[self.history.columns.f.item(row)], self.entries[row]
+        f, entries = self._f(row), self.entries[row]
         if "absent" in entries:
             if f == "delete" or entries["absent"] == "ok":
                 return found_result(False)
-            self.reads.append(row)
+            self.edits.reads.append(row)
             if entries["absent"] == "info":
-                self.pending.append(row)
+                self.edits.pending.append(row)
             return None
         if not entries:
             return self._of_delete(row) if f == "delete" else self._cell("result", row)
-        if f == "cas" and (f in self.with_previous or entries.get("found") is None):
-            return self._of_cas(row)
-        if f == "cas":
-            return bool(entries["found"])
         found = entries.get("found") if f in self.with_found else None
         if found is not False and f in self.with_previous and "previous" in entries:
             previous = self._previous(row)
@@ -199,33 +199,41 @@ class _WriteAnswers:
         self.omitted.answer_fields[self.history.answer_field] = None
         return answer
 
-    def _of_cas(self, row: int) -> Value:
-        """Return True for a cas that found its old value. One that found another value has read it."""
-        pair, previous = self._cell("value", row), self._previous(row)
-        swapped = self.entries[row].get("found")
-        expected = pair[0] if isinstance(pair, tuple) and pair else None
-        if swapped is None:
-            swapped = self.history.table.find(expected) == self.history.table.find(previous)
-        elif swapped or previous is None or previous == expected:
-            return bool(swapped)
-        if not swapped:
-            self.reads.append(row)
-        return True if swapped else previous
+    def read_cas(self, groups: list[list[int]], *, is_table: bool) -> None:
+        """Give each group of alike cas its result. Raises HistoryError."""
+        history, edits = self.history, self.edits
+        answered: list[tuple[Cas, list[int]]] = []
+        for rows in groups:
+            if "absent" in self.entries[rows[0]]:
+                edits.result[rows] = history.table.code(self.result(rows[0]))
+            elif (cas := self._cas(rows[0], is_table=is_table)).failed and not cas.found_another_value:
+                outcome, reason = cas.failed
+                edits.restore_outcome(rows, outcome)
+                self.omitted.add_reason("cas", reason, len(rows))
+            else:
+                answered.append((cas, rows))
+        writes_have_previous = any(self._previous(row) is not None for row in self.entries if self._f(row) != "cas")
+        names: Mapping[Part, str] = self.all_names
+        if "cas" not in self.with_previous:
+            names = {part: name for part, name in names.items() if part != "previous"}
+        log = CasLog(names, self.chosen, self.omitted, self.written, is_table, writes_have_previous)
+        try:
+            meanings = cas_meanings([cas for cas, _ in answered], log)
+        except NoAnswer as reason:
+            row = next(rows[0] for cas, rows in answered if cas is reason.cas)
+            where = f"{history.files[row] if history.files else history.source}:{history.last_lines[row]}"
+            raise HistoryError(str(reason), where=where) from None
+        for (_, rows), (swapped, found) in zip(answered, meanings, strict=True):
+            edits.answer_cas(rows, swapped, found)
 
-
-def _with_reads(history: History, reads: list[int], pending: list[int], omitted: Omissions) -> History:
-    """Return the history in which the rows `reads` are reads. The writes of `pending` stay, with an unknown outcome."""
-    if not reads:
-        return history
-    uses_get = "get" in history.asked or ("read" not in history.asked and "write" not in history.asked)
-    word = "get" if uses_get else "read"
-    history = replace(history, words=tuple(dict.fromkeys([*history.words, word])))
-    listed = " and ".join(sorted(history.take(reads).asked))
-    note = f"{len(reads):,} {listed} that found no key or another value count as reads of what they found"
-    omitted.other.append(f"{note}; {len(pending):,} may also have written" if pending else note)
-    changed = with_cells(history, reads, f=history.words.index(word), value=NONE)
-    if not pending:
-        return changed
-    both = merged(changed, as_unknown(history, pending).take(pending))
-    numbered = rearranged(history, both.columns.row)
-    return replace(numbered, columns=replace(both.columns, row=numbered.columns.row))
+    def _cas(self, row: int, *, is_table: bool) -> Cas:
+        """Return the arguments and the fields of a cas."""
+        pair, answer, entries = self._cell("value", row), self._cell("result", row), dict(self.entries[row])
+        old, new = pair if isinstance(pair, tuple) and len(pair) == 2 else (None, None)
+        if isinstance(answer, bool):
+            entries["applied" if is_table else "ended"] = answer
+        if "cas" not in self.with_previous:
+            entries.pop("previous", None)
+        elif "previous" in entries:
+            entries["previous"] = self._previous(row)
+        return Cas(old, new, **entries)

@@ -5,10 +5,10 @@ from typing import Any
 
 import numpy as np
 
-from capsize.history.formats.mapping.field_names import part_of
+from capsize.history.formats.mapping.field_names import only_describes, part_of
 from capsize.history.formats.mapping.options import blank, open_part, open_word, option
+from capsize.history.formats.mapping.raw_answers import NO_FIELD, fields_result
 from capsize.history.formats.mapping.vocabulary import DENIALS, NULLS, Part, means_absent, plain
-from capsize.history.formats.mapping.write_answers import NO_FIELD, fields_result
 from capsize.history.formats.table.cells import (
     Cells,
     Mask,
@@ -45,10 +45,11 @@ class Answers:
         """The answers of writes and deletes that are not checked, by the names of their columns."""
 
     def read(self, displaced: Mapping[str, Cells]) -> None:
-        """Find everything out. `displaced`: unread columns that may have arguments. Raises HistoryError."""
+        """Find everything out. `displaced`: unread columns that may have arguments or answers. Raises HistoryError."""
         ends = self.ends
         self._refuse_missing_arguments(displaced)
-        self._refuse_misplaced_answers()
+        self._refuse_misplaced_answers(displaced)
+        failed = self._take_refused_cas()
         self.result[ends.outcome != OK] = None
         self._take_truths()
         has_previous = self._take_previous()
@@ -64,14 +65,23 @@ class Answers:
         self.result[truths] = ends.truth[truths]
         if ends.swaps.any():
             self._complete_cas(old, has_previous)
-        flags = np.where(ends.swaps, ends.truth, only(ends.found, ends.changes))
-        given = done & (has_previous | (ends.changes & filled(flags)))
+        flags = only(ends.found, ends.changes | ends.swaps)
+        given = done & (has_previous | filled(flags) | ends.mismatched)
         values = cells_of([NO_FIELD] * int(given.sum()))
         if previous is not None:
             values[has_previous[given]] = previous[given & has_previous]
-        self.result[given] = cells_of(map(fields_result, values, flags[given]))
+        applied = only(ends.truth, ends.swaps & ~ends.mismatched)[given]
+        ended = cells_of(False if mismatched else None for mismatched in ends.mismatched[given])
+        self.result[given] = cells_of(map(fields_result, values, flags[given], applied, ended, failed[given]))
         absent = done & filled(ends.absent)
         self.result[absent] = ends.absent[absent]
+
+    def _take_refused_cas(self) -> Cells:
+        ends = self.ends
+        if "previous" not in self.parts or ends.chosen.ignores("previous") or ends.chosen.function is not None:
+            return empty_cells(len(self.table))
+        values = self.result if ends.answers_have_previous else self.parts["previous"]
+        return ends.take_refused_cas(~among(values, _NO_ARGUMENT))
 
     def _take_previous(self) -> Mask:
         """Return the rows that have a field for the previous value. Move it out of the answers if it stands there."""
@@ -101,14 +111,14 @@ class Answers:
                 problem = f"{self.f[first(rows)]} without an argument, but {name!r} is not read"
                 raise self.table.error(first(rows), f"{problem}; a part may have several fields: add {open_part(name)}")
 
-    def _refuse_misplaced_answers(self) -> None:
+    def _refuse_misplaced_answers(self, displaced: Mapping[str, Cells]) -> None:
         """Raise HistoryError if the answers of reads may stand in another column."""
         ends, table = self.ends, self.table
         reads = ends.reads & (ends.outcome == OK) & ~ends.empty
         answered = (reads & filled(self.result)).any()
         if "result" not in self.parts:
-            if reads.any() and not answered:
-                raise table.error(first(reads), f"no read has an answer; name its column with --field result={_NAME}")
+            if reads.any() and not answered and "result" not in ends.chosen.fields:
+                self._refuse_unlogged_answers(reads, displaced)
             return
         rows = reads & filled(ends.value)
         rows[rows] = ends.value[rows] != self.result[rows]
@@ -124,6 +134,17 @@ class Answers:
             raise table.error(
                 row, f"{problem}; {advice}; else expected a read without an argument, and its object as 'key'"
             )
+
+    def _refuse_unlogged_answers(self, reads: Mask, displaced: Mapping[str, Cells]) -> None:
+        """Raise HistoryError unless these reads, whose values are all empty, can only have found nothing."""
+        table, name = self.table, self.ends.names.get("value")
+        may_be_elsewhere = any(
+            filled(cells[reads]).any() and not only_describes(other, scalars(cells[reads]), has_keys=True)
+            for other, cells in displaced.items()
+        )
+        if name is None or may_be_elsewhere or not table.has_field(first(reads), name, self.ends.chosen):
+            raise table.error(first(reads), f"no read has an answer; name its column with --field result={_NAME}")
+        self.ends.omitted.other.append(f"{name!r} is empty for every read, so each counts as a read of nothing")
 
     def _refuse_open_errors(self) -> None:
         """Raise HistoryError for an answer of a change that may be an error."""
@@ -188,7 +209,8 @@ class Answers:
     def _found_by_failed_cas(self) -> Mask:
         """Return the cas that did not swap, and whose answer says more than that, and more than their argument."""
         ends = self.ends
-        rows: Mask = ends.swaps & (ends.outcome == OK) & among(ends.truth, {False}) & filled(self.result)
+        rows: Mask = ends.swaps & (ends.outcome == OK) & filled(self.result)
+        rows &= among(ends.truth, {False}) | ends.mismatched
         rows[rows] = ~among(self.result[rows], NULLS) & (self.result[rows] != self.value[rows])
         return rows
 
@@ -261,47 +283,18 @@ class Answers:
             self.value[rows] = cells_of((self._unless_nothing(old), new) for old, new in self.value[rows])
         if ends.chosen.function is not None:  # it passes empty cells on
             self._clear_empty_old_values(rows)
-        done = ends.swaps & (ends.outcome == OK)
-        done &= ~filled(ends.absent)
-        unclear = done & ~filled(ends.truth) & ~has_previous
-        if (rest := unclear & filled(self.result)).any():
+        answered = filled(ends.absent) | filled(ends.truth) | filled(ends.found) | ends.mismatched | has_previous
+        if (rest := ends.swaps & (ends.outcome == OK) & ~answered & filled(self.result)).any():
             answer = self.result[first(rest)]
             problem = f"cas answered {answer!r}; expected true or false"
             advice = f"{open_word(answer, 'true', 'false', 'fail', 'info')}, or if it is the value that the cas found"
             raise table.error(first(rest), f"{problem}: {advice}, --field previous={_NAME}")
-        if unclear.any():
-            self.result[unclear] = self._without_answer(
-                unclear, others=bool((done & ~unclear & ~ends.mismatched).any())
-            )
 
     def _clear_empty_old_values(self, rows: list[int]) -> None:
         """Let a cas that expects "" expect nothing, unless some client wrote that text."""
         empty = [row for row in rows if self.value[row][0] == ""]
         if empty and "" not in [*self.value.tolist(), *(self.value[row][1] for row in rows)]:
             self.value[empty] = cells_of((None, self.value[row][1]) for row in empty)
-
-    def _without_answer(self, rows: Mask, *, others: bool) -> bool:
-        """Return what the missing answer of a cas means. Raises HistoryError if `others` have one."""
-        ends = self.ends
-        if (meaning := ends.chosen.answer(None)) in ("true", "false", "ok"):
-            return meaning != "false"
-        advice = open_word(None, "true", "false")
-        if others:
-            raise self.table.error(
-                first(rows), f"this cas has no answer, but others have one; say what it means: {advice}"
-            )
-        if ends.mismatched.any():
-            return True
-        if "outcome" not in self.parts or any(
-            part_of(name) in (None, "found", "applied", "result") for name in ends.omitted.fields if "." in name
-        ):
-            raise self.table.error(
-                first(rows), f"cas answered None; expected true or false: --field found={_NAME}, or {advice}"
-            )
-        ends.omitted.other.append(
-            f"{int(rows.sum()):,} cas without an answer count as swapped; if a field has it, add --field found={_NAME}"
-        )
-        return True
 
 
 def _is_list_with(text: str, items: tuple[str, ...]) -> bool:

@@ -16,7 +16,7 @@ from capsize.history.formats.joined import files_of
 from capsize.history.formats.mapping.field_names import part_of
 from capsize.history.formats.mapping.omissions import Omissions
 from capsize.history.formats.mapping.options import Chosen, NeedsOptions
-from capsize.history.formats.mapping.records import kind_of, record_blocks
+from capsize.history.formats.mapping.records import kind_of, record_blocks, records_of
 from capsize.history.formats.mapping.vocabulary import Part
 from capsize.history.formats.table.cells import (
     Cells,
@@ -55,9 +55,17 @@ class LogTable:
 
     def error(self, row: int, problem: str, advice: str | None = None) -> HistoryError:
         """Return the error for a row. `advice` names options, which may be only the first of several, or none."""
-        path = self.path if self.files is None else files_of(self.path)[self.files[row]]
-        where = f"{path}:{self.lines[row]}"
+        where = f"{self._file_of(row)}:{self.lines[row]}"
         return HistoryError(problem, where=where) if advice is None else NeedsOptions(problem, advice, where=where)
+
+    def has_field(self, row: int, name: str, chosen: Chosen) -> bool:
+        """Return whether the record of a row has a field, which may be null. This reads the file again."""
+        path = self._file_of(row)
+        records = records_of(path, kind_of(path, chosen), chosen)
+        return any(name in record for line, record in records if line == self.lines[row])
+
+    def _file_of(self, row: int) -> Path:
+        return self.path if self.files is None else files_of(self.path)[self.files[row]]
 
     def take(self, rows: Ints | Mask) -> LogTable:
         """Return the table of some rows."""

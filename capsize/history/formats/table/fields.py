@@ -108,6 +108,11 @@ def layout_of(table: LogTable, chosen: Chosen) -> Layout:
                 _assign(layout, part, name)
     layout.unread += [name for part, name in layout.twice if part in chosen.fields]  # such as `type` beside `op`
     layout.twice = [(part, name) for part, name in layout.twice if part not in chosen.fields]
+    if "found" not in names and part_of(names.get("applied", "")) == "found":  # reads still need it
+        names["found"] = names["applied"]
+    answers = [(each.path, each.pattern) for each in chosen.fields.get("result", ())]
+    if "value" not in names and answers == [(names.get("result"), "")] and part_of(names["result"]) == "value":
+        names["value"] = names.pop("result")  # as without a column for answers
     for name in responses:  # beside an invocation, it is its end; else a duration, or an answer
         invoked = RESPONSE.match(plain(name)) and _INVOKED.search(plain(names.get("start", "")))
         if invoked and "end" not in names:

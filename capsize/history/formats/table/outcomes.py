@@ -10,8 +10,9 @@ from typing import Any
 import numpy as np
 
 from capsize.history.columns import grouped
+from capsize.history.formats.mapping.cas_answers import may_be_mismatch
 from capsize.history.formats.mapping.event_errors import DENIED_LOOKUPS, LOOKUPS, answer_to_no_key, means_empty
-from capsize.history.formats.mapping.field_names import part_of
+from capsize.history.formats.mapping.field_names import is_flag_name, part_of
 from capsize.history.formats.mapping.omissions import Omissions
 from capsize.history.formats.mapping.options import READS, Chosen, open_part, open_word, spellings
 from capsize.history.formats.mapping.vocabulary import (
@@ -67,11 +68,11 @@ class Outcomes:
 
     outcome     OK, FAIL or INFO
     result      the answers, without words that only say how it went
-    truth       True or False if a word says whether a cas swapped; else None
+    truth       True or False if a field says whether a cas swapped; else None
     mismatched  the cas whose outcome or error says that they found another value
     empty       the reads that found nothing, as a word says
     absent      the result of each other operation that found no key
-    found       True or False if a field says whether a write or a delete found the key
+    found       True or False if a field says whether a write, a delete or a cas found the key
     error       the errors, as text
     """
 
@@ -106,16 +107,32 @@ class Outcomes:
         if "outcome" not in self.parts and "result" in self.parts and self._answers_are_outcomes(words):
             self.parts["outcome"] = self.parts.pop("result")  # not what was read, but how it went
             self.result = self._answers_among_values()
-            self.names.pop("result", None)
+            self.names["outcome"] = self.names.pop("result")
             words = self._words_in_answers()
         if "outcome" in self.parts:
             self._read_outcomes(self.parts["outcome"], ended, words)
+        elif part_of(self.names.get("applied", "")) == "outcome":
+            self._read_failed_reads(self.parts["applied"])
         self._read_answers(words)
         if "error" in self.parts:
             self._read_errors(self.parts["error"])
         self._read_flags()
         self.outcome[~ended & (self.outcome == OK)] = INFO
         self.result[self.empty] = None
+
+    def take_refused_cas(self, with_values: Mask) -> Cells:
+        """Make the cas ok whose value may show that they were answered; return their former outcomes and reasons."""
+        rows = self.swaps & with_values & (self.outcome != OK) & ~self._explained & filled(self._reason)
+        rows[rows] = (self.outcome[rows] == FAIL) | mapped(self._reason[rows], may_be_mismatch).astype(bool)
+        former = empty_cells(len(rows))
+        former[rows] = cells_of(
+            zip((OUTCOME_NAMES[code] for code in self.outcome[rows]), self._reason[rows], strict=True)
+        )
+        self.outcome[rows], self.error[rows] = OK, None
+        return former
+
+    def note_reasons(self, ended: Mask) -> None:
+        """Note why operations were not checked."""
         unchecked = (self.outcome != OK) & ~self._explained & ended
         unchecked &= self.reads | self.swaps | self.deletes | (self.outcome == INFO)
         for reason, rows in groups(self._reason, unchecked & filled(self._reason)):
@@ -173,7 +190,6 @@ class Outcomes:
             self._found_nothing(rows, item, is_answer=is_answer)
         elif meaning == "false":
             self.outcome[rows] = np.where(self.swaps[rows], OK, FAIL if plain(item) == "fail" else INFO)
-            self.truth[rows[self.swaps[rows]]] = False
             self.mismatched[rows] = self.swaps[rows]
         else:
             self.outcome[rows] = OUTCOMES.get(meaning, INFO)
@@ -193,7 +209,7 @@ class Outcomes:
     def _read_outcomes(self, column: Cells, ended: Mask, words: Mask) -> None:
         """Read the column of outcomes. Its digits 1 and 0 are true and false only if it is called so."""
         name = self.names.get("outcome", "")
-        boolean = plain(name.rpartition(".")[2]) in ("", "ok", "success") or "outcome" in self.chosen.fields
+        boolean = not name or is_flag_name(name) or "outcome" in self.chosen.fields
         confirmed = words & ~filled(column) & ~self.reads
         confirmed[confirmed] = mapped(self.result[confirmed], lambda item: OUTCOMES.get(plain(item)) == OK).astype(bool)
         self.has_outcome = ~self._without_outcome(column) & ~confirmed
@@ -211,12 +227,23 @@ class Outcomes:
                 raise self.table.error(rows[0], f"unknown outcome {item!r}", f"add {open_word(item, *MEANINGS)}")
             elif not word:
                 self.outcome[rows] = INFO
+                self._reason[rows[self.swaps[rows] & is_flag_name(name)]] = ""  # Go leaves out false
                 self.omitted.other.append(
                     f"not checked: the answers of {len(rows):,} operations whose {name or 'outcome'!r} is empty; if "
                     f"their outcome is known, add {open_word(item, 'ok', 'fail')}"
                 )
             else:
                 self.outcome[rows], self._reason[rows] = OUTCOMES[word], spellings(item)[0]
+
+    def _read_failed_reads(self, column: Cells) -> None:
+        """Keep a field such as `ok` as the outcome of reads, if `--field applied=` has taken it for the cas."""
+        truths = mapped(column, lambda item: TRUTHS.get(plain(item)))
+        if (self.reads & among(truths, {True})).any():
+            for item, rows in groups(column, self.reads & among(truths, {False})):
+                if meaning := self.chosen.answer(item):
+                    self._settle(rows, meaning, item)
+                else:
+                    self.outcome[rows], self._reason[rows] = INFO, spellings(item)[0]
 
     def _without_outcome(self, column: Cells) -> Mask:
         """Return the rows that the column of outcomes does not speak of, as if `ok` answers only writes.
@@ -321,12 +348,10 @@ class Outcomes:
         if "found" in self.parts:
             found = self._truths("found", self.deletes if self.answers_have_flags else everything)
             self.empty |= self.reads & among(found, {False})
-            if "applied" not in self.parts and self.chosen.function is None:
-                is_open = ~filled(self.truth) | ("found" in self.chosen.fields)
-                self.truth = np.where(self.swaps & filled(found) & is_open, found, self.truth)
-            self.found = only(found, self.changes)
+            self.found = only(found, self.changes | self.swaps)
+            self.omitted.failed_cas_found_key = bool(among(found[self.swaps & (self.outcome != OK)], {True}).any())
             if part_of(self.names["found"]) != "found":  # the user's flag may also say that a write was refused
-                self.found = only(found, self.deletes)
+                self.found = only(found, self.deletes | self.swaps)
                 self._doubt_writes(only(found, ~self.deletes), self.names["found"])
             if self.answers_have_flags:
                 self.result[filled(found)] = None

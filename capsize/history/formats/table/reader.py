@@ -140,6 +140,7 @@ def history_of(
     ends.read(times.end != NEVER)
     answers = Answers(ends)
     answers.read({name: own[name] for name in layout.unread if name in own and part_of(name) in ("value", None)})
+    ends.note_reasons(times.end != NEVER)
     own = {**own, **answers.unchecked}
     order = np.lexsort((times.end, times.start))
     outcome, start, end = ends.outcome[order], times.start[order], times.end[order]
@@ -195,10 +196,10 @@ def history_of(
         own_fields=_own_fields(own, order),
         unordered_line=0 if unordered is None else int(last_lines[unordered]),
     )
-    history = with_write_answers(history, {} if chosen.function else fields, chosen, omitted)
+    history = with_write_answers(history, fields, chosen, omitted, is_table=True)
     history.reading, history.unchecked_answers = omitted.notes(), tuple(omitted.answer_fields)
     if len(history) > len(order):  # some rows have become two operations
-        history.lines, history.own_fields, history.sessions = history.first_lines.data, None, None
+        history.lines, history.sessions = history.first_lines.data, None
     return history
 
 
@@ -246,7 +247,9 @@ def _keys(table: LogTable, values: ValueTable, cells: Cells, order: Ints) -> Int
     numbers, keys = numbered(cells[order])
     with suppress(ValueError):  # 7 and 007 are two keys
         keys = with_types([cells_of(keys)], joined=False)[0].tolist()
-    return np.array(values.codes(keys), dtype=np.int64)[numbers]
+    first_rows = np.unique(numbers, return_index=True)[1]
+    key_codes: Ints = _codes(table.places(first_rows), values, [cells_of(keys)], np.arange(len(keys)))[0]
+    return key_codes[numbers]
 
 
 def _nodes(cells: Cells) -> tuple[Ints, tuple[str, ...]]:

@@ -53,6 +53,7 @@ _FRACTION = re.compile(r"[.,](\d+)")
 _WHOLE = re.compile(r"[+-]?\d+(?:[.,]0*)?$")
 _THOUSANDS = re.compile(r"[1-9]\d{0,2}(?:[.,]\d{3})+$")
 _DURATION = re.compile(r"(\d{1,18}(?:[.,]\d+)?(?:[eE][+-]?\d\d?)?)\s*([^\W\d]*)$")
+MAX_TIME_LENGTH = 100
 _EXPECTED = "expected an integer, a decimal number or ISO 8601, in one form for all"
 _OPEN_UNIT = blank("s", "ms", "us", "ns")
 _LONGEST = 10**18
@@ -224,6 +225,8 @@ def parse_times(error: Error, items: list[Any], rows: Ints) -> Numbers:
     if kinds <= {int, float} and np.any((floats := np.array(items, dtype=float)) != np.floor(floats)):
         return floats
     cells: list[str] = items if kinds == {str} else list(map(str, items))
+    if len(longest := max(cells, key=len)) > MAX_TIME_LENGTH:
+        raise error(rows[cells.index(longest)], f"time {longest[:MAX_TIME_LENGTH]!r}…; {_EXPECTED}")
     if _ISO.match(cells[0]) and not _INTEGER.match(cells[0]):
         return _instants(error, cells, rows)
     if all(map(_TIME_OF_DAY.match, cells)):

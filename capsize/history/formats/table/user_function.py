@@ -12,10 +12,10 @@ from capsize.history.columns import History
 from capsize.history.formats.joined import files_of
 from capsize.history.formats.mapping.omissions import Omissions, shown
 from capsize.history.formats.mapping.options import Chosen
+from capsize.history.formats.mapping.raw_answers import NO_FIELD
 from capsize.history.formats.mapping.records import Kind, kind_of, record_blocks
 from capsize.history.formats.mapping.unread import fields_by_line
 from capsize.history.formats.mapping.vocabulary import UNITS, Part, plain
-from capsize.history.formats.mapping.write_answers import NO_FIELD
 from capsize.history.formats.table.cells import (
     Cells,
     Ints,

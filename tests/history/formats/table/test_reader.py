@@ -276,7 +276,7 @@ REFUSED = {
     "'client' and 'process' both mean the client": "client,process,op,value,start,end\n0,1,write,1,1,2\n",
     "'start' names no unit; add --field start=start:<s|ms|us|ns>": "op,value,start,latency\nwrite,1,1,2\n",
     "duration '2' has no unit": "op,value,start_ms,latency\nwrite,1,1,2\n",
-    "no read has an answer": "client,op,key,value,start,end\n0,write,x,1,1,2\n1,read,x,,3,4\n",
+    "no read has an answer": "client,op,key,value,got,start,end\n0,write,x,1,,1,2\n1,read,x,,1,3,4\n",
     "read has a value but no result": f"{HEADER}0,write,x,1,,1,2\n1,read,x,5,,3,4\n",
     "unknown outcome 'maybe'; add --word maybe=<ok|": "op,value,start,end,outcome\nwrite,1,1,2,maybe\n",
     "write answered 'ERR 7': did it happen": f"{HEADER}0,write,x,2,ERR 7,3,4\n1,read,x,,1,5,6\n",
