@@ -407,13 +407,14 @@ class ClusterRun:
     def _gives_up_members(self) -> bool:
         if self._is_quiesced:  # the cluster serves again
             return False
-        return self.has_failed or (not self.liveness.waits_for and self.service.has_run_out())
+        return self.has_failed or (not self.liveness.waits_for and not self.service.left_s())
 
     def readmit_members(self) -> None:
         """Add the members again that `quiesce` has left removed."""
         for name, error in readmit_all(self.active).items():
             self.nemesis.report(f"{name} was not healed: {error}")
         record_refused_members(self.active, self.recorder)
+        self.active.notes(MembershipNotes).is_given_up = self.active.has_no_leader()
 
     @property
     def holds_faults(self) -> bool:

@@ -35,9 +35,6 @@ from capsize.history.unknown_replies import may_be_answer
 from capsize.history.verdict import Axis, Finding, Verdict
 from capsize.text.joining import joined
 
-UNSERVED_S = "unserved_s"
-"""In the line of the phase `recover`: how long the cluster had then been without a leader, and without other faults
-than changes of members."""
 NO_NODE_LED = "the polls showed no leader meanwhile"
 TRIES_THAT_SHOULD_DO = 20
 """An operation type that never succeeded in this many tries counts as untested."""
@@ -78,9 +75,7 @@ class Health:
             Axis.COVERAGE: self._coverage(history, timeline, by_kind, final),
             Axis.HARNESS: harness,
         }
-        if "final" not in timeline.phases and any(
-            line.value.get("outcome") == STALLED for line in timeline.lines(MODE)
-        ):
+        if "final" not in timeline.phases and _has_stalled(timeline):
             del axes[Axis.LIVENESS]  # the stall has ended the test, and `progress.py` checks it
         figures: dict[str, Any] = {
             "operations": len(history),
@@ -170,7 +165,7 @@ class Health:
         for fault in timeline.faults.values():
             if fault.healed is False and fault.step == SCENARIO:
                 because.append(str(fault.detail("heal-probe").get("reason")))
-            elif fault.healed is False and not fault.errors:  # else it is the tool's: see harness
+            elif (fault.healed is False or _was_given_up(fault, timeline)) and not fault.errors:  # else see harness
                 because.append(f"{fault.name} on {', '.join(fault.targets)} was not undone: no leader could do it")
             because += [
                 f"the system refused to add {node} again after {fault.name}, which can be a bug of its own: "
@@ -188,6 +183,16 @@ class Health:
                     why = _why_not_read(history, node, final)
                     because.append(f"{missing} of {final.keys} keys were not read on {node} in the end; {why}")
         return Finding("unknown", tuple(because)) if because else Finding(True)
+
+
+def _has_stalled(timeline: Timeline) -> bool:
+    return any(line.value.get("outcome") == STALLED for line in timeline.lines(MODE))
+
+
+def _was_given_up(fault: RecordedFault, timeline: Timeline) -> bool:
+    """Return whether a member stayed removed, although no failure had ended the test."""
+    has_ended_early = _has_stalled(timeline) or not timeline.phases.keys().isdisjoint(("stopped", "interrupted"))
+    return fault.facts.fewer_members and fault.over_ns is None and "done" in timeline.phases and not has_ended_early
 
 
 def _why_not_read(history: History, node: str, final: FinalReads) -> str:
@@ -252,15 +257,12 @@ def _liveness(history: History, final: FinalReads, harness: Finding) -> Finding:
     if harness.valid is not True:
         return Finding("unknown", ("no final read was answered, but the tool itself had a problem (see harness)",))
     limits = Limits.of(timeline)
-    recover = timeline.phases.get("recover", Line(0, "phase", {}))
-    waited_s = (final.last_ns - recover.time_ns) / 1e9 + (JsonObject(recover.value).number(UNSERVED_S) or 0)
+    waited_s = (final.last_ns - (timeline.began_ns("recover") or 0)) / 1e9
     if timeline.lines(LIMITS) and waited_s + LAST_TRY_S < limits.cluster_s:
         if crashed := crashed_nodes(history):
             return Finding("unknown", (f"no final read was answered after {joined(sorted(crashed))} had crashed",))
         gave_up = f"capsize gave up after {waited_s:.0f} s, before the limit of {limits.cluster_s:g} s"
         return Finding("unknown", (f"no final read was answered, but {gave_up}; raise --recovery-timeout",))
-    if UNSERVED_S in recover.value:
-        return Finding(False, (f"no node answered for {waited_s:.0f} s after a change of members",))
     if waited := timeline.phases.get("not-recovered"):
         within_s = waited.value.get("within_s", "?")
         return Finding(False, (f"no node answered within {within_s} s after everything was healed",))

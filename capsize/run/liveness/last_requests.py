@@ -36,14 +36,11 @@ SWEEP_TIMEOUTS = 10
 
 
 class LastRequests:
-    """Create it when all faults are healed. `has_stalled`: a stall is proved, so nothing lengthens the waits.
+    """Create it when all faults are healed. `has_stalled`: a stall is proved, so nothing lengthens the waits."""
 
-    `waited_s` is how long earlier steps have already waited for the cluster.
-    """
-
-    def __init__(self, probes: Probes, waiter: Waiter, *, has_stalled: bool, waited_s: float = 0.0) -> None:
+    def __init__(self, probes: Probes, waiter: Waiter, *, has_stalled: bool) -> None:
         self._probes, self._now_ns, self._waiter = probes, probes.clock.now_ns, waiter
-        self._healed_ns = probes.clock.now_ns() - ns(waited_s)
+        self._healed_ns = probes.clock.now_ns()
         self._node_s = probes.limits.after_heal_s(of_cluster=False)
         self._cluster_s = probes.limits.after_heal_s(of_cluster=not has_stalled)
         self._has_stalled = has_stalled

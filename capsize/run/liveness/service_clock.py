@@ -4,6 +4,8 @@ While a majority is known to work, liveness mode holds every step until the clus
 clock bounds the other case: changes of members have left a cluster without a leader, and only a leader can undo them.
 """
 
+import math
+
 from capsize.checker.liveness.member_changes import MemberChanges
 from capsize.history.recorder import Recorder
 from capsize.run.liveness.write_probes import Probes
@@ -15,18 +17,13 @@ class ServiceClock:
     def __init__(self, probes: Probes, recorder: Recorder) -> None:
         self._probes, self._recorder = probes, recorder
 
-    def unserved_s(self) -> float:
-        """Return how long the clock has been running."""
-        since_ns = self._since_ns()
-        return 0.0 if since_ns is None else (self._probes.clock.now_ns() - since_ns) / 1e9
-
-    def has_run_out(self) -> bool:
-        """Return whether the cluster has had all the time that it gets after the last heal."""
+    def left_s(self) -> float:
+        """Return what is left of the time that a cluster gets after the last heal; infinity while the clock stands."""
         probes, since_ns = self._probes, self._since_ns()
         if since_ns is None:
-            return False
+            return math.inf
         deadline = probes.deadlines.of(probes.nodes, since_ns, probes.limits.after_heal_s(of_cluster=True))
-        return probes.clock.now_ns() >= deadline.end_ns
+        return max(0.0, (deadline.end_ns - probes.clock.now_ns()) / 1e9)
 
     def _since_ns(self) -> int | None:
         with self._recorder.live.timeline() as timeline:

@@ -9,7 +9,6 @@ reads. All other changes come last, where they also show state that no query doe
 from collections.abc import Callable
 from functools import cached_property, partial
 
-from capsize.checker.cluster.health import UNSERVED_S
 from capsize.checker.cluster.trouble import find_troubles
 from capsize.checker.liveness.after_heal import CATCH_UP, stuck_nodes
 from capsize.checker.liveness.duty import Duty
@@ -48,8 +47,6 @@ class Ending:
         self._cluster, self._recorder, self._waiter = test.cluster, test.recorder, test.waiter
         self._serves = False
         """Whether the cluster has answered a final read."""
-        self._unserved_s = 0.0
-        """How long earlier steps have waited for a leader to undo a change of members."""
         self._is_history_closed = False
         self._has_restarted_stalled_nodes = False
 
@@ -89,10 +86,8 @@ class Ending:
     def _heal(self) -> None:
         test = self._test
         test.quiesce()
-        self._unserved_s = test.service.unserved_s() if test.has_removed_members else 0.0
-        self._recorder.phase("recover", **({UNSERVED_S: round(self._unserved_s, 1)} if self._unserved_s else {}))
-        has_stalled = test.liveness.has_stalled
-        self._last = LastRequests(test.probes, self._waiter, has_stalled=has_stalled, waited_s=self._unserved_s)
+        self._recorder.phase("recover")
+        self._last = LastRequests(test.probes, self._waiter, has_stalled=test.liveness.has_stalled)
 
     # -- after a failure ---------------------------------------------------------------------------------------------
     def _read_evidence(self) -> None:
@@ -126,7 +121,7 @@ class Ending:
     def _check_healed_cluster(self) -> None:
         test = self._test
         self._take("a leader", self._await_leader)
-        if test.liveness.has_stalled and test.has_removed_members:
+        if test.has_removed_members:
             self._take("a change of members", self._readmit_members)
             if test.has_removed_members:
                 return
@@ -152,7 +147,7 @@ class Ending:
             self._cluster,
             self._recorder,
             test.poller,
-            within_s=self._last.cluster_left_s(),
+            within_s=min(self._last.cluster_left_s(), test.service.left_s()),
             waiter=self._waiter,
             log=test.log,
             on_poll=lambda: test.show(Phase.RECOVERY),
@@ -160,11 +155,12 @@ class Ending:
         )
 
     def _readmit_members(self) -> None:
-        """Add the members that a stall has left removed, if the cluster serves again."""
+        """Add the members that capsize has left removed, if the cluster serves again."""
         test = self._test
-        if self._cluster.leader()[0] is not None and self._write_once(test.probes.limits.usual_s):
+        probes = test.probes
+        if self._cluster.leader()[0] is not None and (not probes.can_write or self._write_once(probes.limits.usual_s)):
             test.readmit_members()
-        else:
+        if test.has_removed_members and test.has_failed:
             test.record_stop()
 
     def _send_failing_changes(self) -> None:

@@ -10,6 +10,7 @@ from capsize.analysis.ignoring import Ignored
 from capsize.checker.liveness import limits
 from capsize.config import RunConfig
 from capsize.errors import DefiniteError
+from capsize.history.verdict import Axis
 from capsize.nemesis.executor import HEALED_POLL_S
 from capsize.run.phases.ending import COMMIT_S
 from capsize.run.plan.planner import CreatedCluster
@@ -53,6 +54,12 @@ def remove_and_die(session):
 def stalls(session):
     remove_and_die(session)
     session.leader()
+
+
+def loses_its_majority(session):
+    session.remove_member("n2")
+    FakeSystem.world.alive["n2"] = False
+    remove_and_die(session)
 
 
 def fails_an_expectation(session):
@@ -119,3 +126,9 @@ def test_an_ignored_stall_ends_the_test_if_the_cluster_does_not_serve(play):
     assert Ignored.of(verdict, ["majority-stalled"]).left == ()
     assert waited_s <= 5.0
     assert "add n3" not in world.orders
+
+
+def test_without_a_known_majority_a_cluster_that_stays_without_a_leader_is_not_accused(play):
+    verdict, _, _ = play(loses_its_majority, recovery_timeout_s=2.0)
+    assert verdict.valid == "unknown"
+    assert any("was not undone" in reason for reason in verdict.axes[Axis.COVERAGE].because)
