@@ -1,6 +1,7 @@
 """Systems that are described by data, not by a Python class: the hooks that `toml_file` builds an adapter from."""
 
 import atexit
+import copy
 import json
 import os
 import shlex
@@ -9,7 +10,7 @@ import subprocess
 import sys
 import tempfile
 import weakref
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Hashable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import cache, cached_property
 from itertools import chain
@@ -84,6 +85,11 @@ class DescribedSystem(System, KeepsClients):
     @cached_property
     def _programs(self) -> ProgramPool:
         return ProgramPool()
+
+    @cached_property
+    def _models(self) -> dict[Hashable, ProgramClient]:
+        """An unopened client for each command."""
+        return {}
 
     def close_idle_clients(self) -> None:
         self.hook_requests.close_idle()
@@ -323,8 +329,12 @@ class DescribedSystem(System, KeepsClients):
         if port := self.description["client"].get("port"):
             return JsonLinesClient(self._client_address(node, port))
         argv = self._on_controller(self.description["client"]["command"], node)
-        program = ProgramClient(argv, cwd=self.folder, env={"CAPSIZE_NODES": self._addresses(), **more_env})
-        return PooledClient(self._programs, program) if self.description["client"].get("reconnects") else program
+        env = {"CAPSIZE_NODES": self._addresses(), **more_env}
+        if (key := (*argv, *env.items())) not in self._models:  # a new one searches its command for secrets
+            self._models[key] = ProgramClient(argv, cwd=self.folder, env=env)
+        if self.description["client"].get("reconnects"):
+            return PooledClient(self._programs, self._models[key])
+        return copy.copy(self._models[key])
 
     def _on_controller(self, arguments: list[str], node: Node) -> list[str]:
         """Return a command for this machine that talks to `node`, with its placeholders filled."""

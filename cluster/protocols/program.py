@@ -8,7 +8,7 @@ import subprocess
 import tempfile
 import threading
 import time
-from collections.abc import Generator, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import IO
 
@@ -72,18 +72,19 @@ class Program:
 
     def write_line(self, line: bytes, deadline: float) -> None:
         """Send a line; raises DefiniteError if the program has ended, and kills a program that does not read."""
-        if not self.is_running:
-            raise DefiniteError(f"the client program has ended{self._crash_output()}")
-        with self._writing, self._closed_as_reset():
+        with self._writing:
             self.lines_written += 1
-            while line := line[self._stdin.write(line) or 0 :]:
-                if not _is_ready(self._stdin, select.POLLOUT, deadline):
-                    kill_tree(self.process)  # the next line would continue this one
-                    raise TimeoutError("the client program does not read its requests")
+            try:
+                while line := line[self._stdin.write(line) or 0 :]:
+                    if not _is_ready(self._stdin, select.POLLOUT, deadline):
+                        kill_tree(self.process)  # the next line would continue this one
+                        raise TimeoutError("the client program does not read its requests")
+            except BrokenPipeError, ValueError:  # ValueError: of a closed file
+                raise DefiniteError(f"the client program has ended{self._crash_output()}") from None
 
     def read_line(self, deadline: float) -> bytes | None:
         """Return the next line; None at the deadline. Raises ConnectionResetError if the program has ended."""
-        with self._closed_as_reset():
+        try:
             while (end := self._buffer.find(b"\n")) < 0:
                 if len(self._buffer) > MAX_LINE:
                     kill_tree(self.process)
@@ -93,17 +94,12 @@ class Program:
                 if not (part := self._stdout.read(65536)):
                     raise ConnectionResetError(f"the client program ended{self._crash_output()}")
                 self._buffer += part
+        except ValueError:  # of a closed file
+            raise ConnectionResetError("the client program was closed") from None
         line = bytes(self._buffer[:end])
         del self._buffer[: end + 1]
         self.lines_read += 1
         return line
-
-    @contextlib.contextmanager
-    def _closed_as_reset(self) -> Generator[None]:
-        try:
-            yield
-        except ValueError:  # of a closed file
-            raise ConnectionResetError("the client program was closed") from None
 
     def _crash_output(self) -> str:
         """Return the exit code and the last error on stderr."""

@@ -2,8 +2,8 @@
 
 Mirror answers its request. The other methods keep values, unless the key asks for something else:
 `calls` counts the requests, `silent` never answers, `exit` ends the process, `CODE text` answers that status, and
-`error text` reports an error in the reply. Watch sends two events for each Put; `streams` reads how many of them
-are open, and how many were opened.
+`error text` reports an error in the reply. `damaged text` has this value, and `damaged` is no message. Watch sends two
+events for each Put; `streams` reads how many of them are open, and how many were opened.
 """
 
 import itertools
@@ -41,6 +41,8 @@ def answer(method, content, context):
     word, _, text = item.key.partition(" ")
     if word == "exit":
         os._exit(0)
+    if word == "damaged":
+        return TYPES["shop.Item"](value=text).SerializeToString() if text else b"\xff\xff"
     if word == "silent":
         threading.Event().wait(120)
     if word in grpc.StatusCode.__members__:

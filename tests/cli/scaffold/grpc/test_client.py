@@ -1,5 +1,6 @@
 """The generated gRPC client reports the right outcomes, and keeps every kind of value."""
 
+import itertools
 import re
 import subprocess
 import sys
@@ -11,7 +12,10 @@ from client_outcome import meaning, outcome, with_replies
 
 from capsize.cli.scaffold.grpc.files import grpc_client
 from capsize.cluster.agent.polling import wait_until
+from capsize.cluster.agent.polling import wait_until
+from capsize.cluster.client import in_background
 from capsize.cluster.protocols.json_lines import ProgramClient
+from capsize.cluster.protocols.program_pool import PooledClient, ProgramPool
 from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation
 
@@ -116,6 +120,27 @@ def read(client, key):
 
 def put(client, key):
     return outcome(client, Invocation("put", 0, {"key": key}))
+
+
+def test_a_reply_that_cannot_be_parsed_is_quoted_as_a_success(keys):
+    assert read(keys, "damaged {7") == ("fail", "OK: {7 (not in REPLIES of keys.py)")
+    assert read(keys, "damaged")[1].startswith("OK: \ufffd")
+
+
+def test_one_program_serves_other_connections_while_a_request_hangs(folder):
+    with ExitStack() as stack:
+        pool, port = ProgramPool(), serve(stack, folder)[1]
+        stack.callback(pool.close_idle)
+        model = ProgramClient([sys.executable, "keys.py", f"127.0.0.1:{port}"], cwd=folder)
+        hanging, other = PooledClient(pool, model), PooledClient(pool, model)
+        for client in (hanging, other):
+            client.timeout_s = 100.0
+            client.open()
+        silent, reads = in_background("write", lambda: write(hanging, "silent")), itertools.count()
+        assert wait_until(lambda: read(other, "calls")[1] > next(reads), 60.0)
+        assert write(other, "UNAVAILABLE now")[0] == "info"  # it replaces only its own channel
+        assert read(other, 3) == ("ok", None)
+        assert (len(pool._shared), silent.done()) == (1, False)
 
 
 def test_keys_are_read_and_written(keys):
