@@ -12,7 +12,6 @@ from client_outcome import meaning, outcome, with_replies
 
 from capsize.cli.scaffold.grpc.files import grpc_client
 from capsize.cluster.agent.polling import wait_until
-from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.client import in_background
 from capsize.cluster.protocols.json_lines import ProgramClient
 from capsize.cluster.protocols.program_pool import PooledClient, ProgramPool
