@@ -95,6 +95,8 @@ def _replace_while_paused(session: Session, fault: str, objects: Objects) -> Non
     answers: list[Future[Any]] = [*objects[-1:].submit(old)]
     with session.cut(old):
         new = session.leader(without=old)
+        objects[1:2].add(new)
+        answers.append(session.beside(partial(objects[1:2].query, old)))  # at once, for it may soon step down
         objects.change(new)
         objects.remove(new)
         session.reached(old, f"was replaced as the leader by {new.name} during {fault}")
