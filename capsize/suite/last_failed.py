@@ -10,10 +10,14 @@ from capsize.credentials import refuse_masked
 from capsize.errors import UsageError
 from capsize.history import store
 from capsize.history.suite_record import Result, SuiteRecord
+from capsize.suite.generator.turns import GENERATED
 from capsize.suite.selection import Selection
+from capsize.suite.test import AGED, LIBRARY, RANDOM
 
 NOT_INHERITED = ("seed", "name", "stop_at_anomaly", "ssh", "ignores_anomalies")
 """These change no test, apart from the seed. And no stored file may say which hosts capsize logs in to."""
+SEEDED = (AGED, GENERATED, LIBRARY, RANDOM)
+"""The seed chooses the faults of these tests, so with another seed they are other tests."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,23 +47,30 @@ def _open_failures(config: RunConfig, root: Path) -> list[_Failures]:
     Each gets the settings of its run that `config` leaves open, also the seed, which chose its aged clusters.
     """
     failures: dict[str, _Failures] = {}
-    known: set[tuple[str, str]] = set()
-    for record in _records(config.system, root):
+    passed: set[tuple[str, str, int | None]] = set()
+    failed_later: set[tuple[str, str, str | None]] = set()
+    records = [record for record in _records(config.system, root) if any(row.tries for row in record.tests)]
+    if not records:
+        raise UsageError(f"--last-failed: {root} has no run of {config.system}; make one without this option")
+    for record in records:
         stored = _config_of(record)
         again = _inherit(config, stored)
         if "seed" not in config.given:
             again = replace(again, seed=record.seed)
         settings, stored_settings = _settings(again), _settings(stored)
         for row in record.tests:
-            if row.result in (Result.PASSED, Result.PLAYED, Result.IGNORED):
-                known.add((stored_settings, row.name))
+            is_seeded = row.name.partition("#")[0] in SEEDED
+            as_stored = stored_settings, row.name, record.seed if is_seeded else None
+            as_now = settings, row.name, again.seed if is_seeded else None
+            is_ignored = row.result == Result.IGNORED and config.ignores_anomalies
+            if row.result in (Result.PASSED, Result.PLAYED) or is_ignored:
+                passed.add(as_stored)
             elif row.result in (Result.FAILED, Result.UNKNOWN):
-                if known.isdisjoint({(settings, row.name), (stored_settings, row.name)}):
+                failure = settings, row.name, row.anomaly  # the newest of each kind stands for the others
+                if failure not in failed_later and passed.isdisjoint({as_stored, as_now}):
                     seeds = failures.setdefault(again.command(), _Failures(again, {})).seeds
-                    seeds[row.name] = None if "seed" in config.given else row.seed
-                known.add((settings, row.name))
-    if not known:
-        raise UsageError(f"--last-failed: {root} has no run of {config.system}; make one without this option")
+                    seeds.setdefault(row.name, None if "seed" in config.given else row.seed)
+                failed_later.add(failure)
     return list(failures.values())
 
 

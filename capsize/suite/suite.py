@@ -116,8 +116,8 @@ class Suite:
         self._has_extra = for_s is not None
         self._confirmed: set[Confirmed] = set()
         self._traits: dict[frozenset[tuple[str, str]], Traits] = {}
-        self._bypasses: dict[frozenset[tuple[str, str]], str] = {}
-        """`Setup.bypass`, by options."""
+        self._bypass: str | None = None
+        """`Setup.bypass`, from the first test that has seen it."""
         self._working = {self.config.workload}
         """The workloads that are known to work with the system."""
         self._unusable: set[str] = set()
@@ -254,7 +254,7 @@ class Suite:
         usual = None if test.config.workload in self._working else self.config.workload
         return replace(
             test,
-            setup=replace(setup, traits=traits, bypass=self._bypasses.get(_key(test.config))),
+            setup=replace(setup, traits=traits, bypass=self._bypass),
             usual_workload=usual,
         )
 
@@ -266,7 +266,7 @@ class Suite:
         if played.finished is not None:
             for trouble in troubles_of(played.finished.verdict):
                 if trouble.kind is Kind.LINKS:
-                    self._bypasses.setdefault(_key(job.given.config), trouble.reason)
+                    self._bypass = self._bypass or trouble.reason
             if played.result in (Result.PASSED, Result.PLAYED):
                 self._traits[_key(job.given.config)] = played.finished.traits
                 self._working.add(played.finished.config.workload)

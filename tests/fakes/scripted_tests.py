@@ -26,6 +26,10 @@ def verdict_of(ending: str, scenario: str) -> Verdict:
         parts.append(Verdict("trouble", {Axis.HARNESS: Finding("unknown", ("the machine stood still",))}))
     elif ending == "refused":
         parts.append(Verdict("refusals", {Axis.COVERAGE: Finding("unknown", ("the leader cannot decode the value",))}))
+    elif ending == "leaked":
+        parts.append(
+            Verdict("trouble", {}, figures={"troubles": [{"kind": "links", "reason": "n1 talks past the proxy"}]})
+        )
     elif ending == "upgraded":
         parts.append(Verdict("upgrade", {}, figures={"changes": [{"node": "n1", "upgraded": True, "landed": True}]}))
     elif ending not in ("passed", "played", "missed", "hidden"):

@@ -213,6 +213,34 @@ def test_a_failure_is_played_again_with_its_settings_unless_the_user_gives_other
     assert played == [("off", 123.4567), (None, 300), ("on", 123.4567), ("off", 123.4567)]
 
 
+def test_a_pass_with_another_seed_clears_no_failure_of_random_faults(capsize, monkeypatch):
+    tests = ScriptedTests(monkeypatch, {"kill": ["lost-write", "lost-write", "passed"]})
+    for seed in (1, 2, 3):
+        capsize(f"run --faults kill --seed {seed}")
+    assert (capsize("run --last-failed")[0], tests.tries["kill"][-1]["config"].seed) == (0, 2)
+
+
+def test_an_ignored_bug_clears_no_failure(capsize, monkeypatch):
+    ScriptedTests(monkeypatch, {"restart": ["stale-read"]})
+    capsize(f"run {THREE}")
+    capsize(f"run {THREE} --ignore stale-read")
+    assert results(capsize("run --last-failed --json")[1]) == {"restart": "failed"}
+
+
+def test_a_leak_of_cuts_is_known_to_later_tests_with_other_options(capsize, monkeypatch):
+    tests = ScriptedTests(monkeypatch, {"no-fault": ["leaked"]})
+    capsize("run -k no-fault -k lost-tail")
+    (first,), (later,) = tests.tries.values()
+    assert first["config"].options != later["config"].options
+    assert (first["setup"].bypass, later["setup"].bypass) == (None, "n1 talks past the proxy")
+
+
+@pytest.mark.slow
+def test_a_test_of_a_longer_run_can_pass_by_itself(capsize, monkeypatch):
+    ScriptedTests(monkeypatch)
+    assert capsize("run -k random#2")[0] == 0
+
+
 def test_last_failed_is_valid_only_when_no_failure_is_left(capsize, monkeypatch):
     ScriptedTests(monkeypatch, {"restart": ["lost-write", "lost-write", "passed"]})
     capsize("run --faults restart --opt fsync=off")

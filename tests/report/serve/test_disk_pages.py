@@ -69,7 +69,7 @@ def test_users_text_stays_text(store, tmp_path):
 
 @pytest.mark.parametrize("secret", ["1234", "p<ss&\"word'" * 9])
 def test_an_option_that_is_a_secret_is_in_no_page(store, tmp_path, monkeypatch, secret):
-    monkeypatch.setattr("capsize.masking._rules", [])
+    monkeypatch.setattr("capsize.masking._rules", {})
     add_secret(secret, "password")
     record = replace(record_of(store), options={"password": secret})
     record.write(tmp_path)
