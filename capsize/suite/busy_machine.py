@@ -4,12 +4,13 @@ from pathlib import Path
 
 from capsize.analysis import scenario_results
 from capsize.checker.cluster import crashed, trouble
+from capsize.checker.cluster.health import was_not_undone
 from capsize.checker.failure_reasons import REASONS, reason_of
 from capsize.checker.liveness import progress
 from capsize.checker.liveness.service import MAY_BE_HONEST
 from capsize.errors import BackendError, CapsizeError
 from capsize.history import load_history, store
-from capsize.history.cluster.timeline import RecordedFault, Timeline
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import Operation
 from capsize.history.verdict import Axis, Verdict
@@ -37,12 +38,11 @@ def can_cause_doubts(verdict: Verdict, folder: Path) -> bool:
     if JsonObject.of(verdict.figures).child("health").get("unknown_replies"):
         return False
     history = load_history(folder / store.HISTORY, strict=False)
-    return not (any(map(_was_not_undone, Timeline.of(history).faults.values())) or _has_lasting_refusal(list(history)))
-
-
-def _was_not_undone(fault: RecordedFault) -> bool:
-    """Return whether the server refused to take a member back, or had no leader for that within the whole limit."""
-    return any(line.value.get("refused") for line in fault.errors) or (fault.healed is False and not fault.errors)
+    timeline = Timeline.of(history)
+    for fault in timeline.faults.values():  # the server did not take a member back, or had no leader for that
+        if was_not_undone(fault, timeline) or any(line.value.get("refused") for line in fault.errors):
+            return False
+    return not _has_lasting_refusal(list(history))
 
 
 def _has_lasting_refusal(operations: list[Operation]) -> bool:

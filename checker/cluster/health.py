@@ -165,7 +165,7 @@ class Health:
         for fault in timeline.faults.values():
             if fault.healed is False and fault.step == SCENARIO:
                 because.append(str(fault.detail("heal-probe").get("reason")))
-            elif (fault.healed is False or _was_given_up(fault, timeline)) and not fault.errors:  # else see harness
+            elif was_not_undone(fault, timeline):
                 because.append(f"{fault.name} on {', '.join(fault.targets)} was not undone: no leader could do it")
             because += [
                 f"the system refused to add {node} again after {fault.name}, which can be a bug of its own: "
@@ -187,6 +187,11 @@ class Health:
 
 def _has_stalled(timeline: Timeline) -> bool:
     return any(line.value.get("outcome") == STALLED for line in timeline.lines(MODE))
+
+
+def was_not_undone(fault: RecordedFault, timeline: Timeline) -> bool:
+    """Return whether a fault stayed for lack of a leader. One with errors counts on the axis `harness` instead."""
+    return (fault.healed is False or _was_given_up(fault, timeline)) and not fault.errors
 
 
 def _was_given_up(fault: RecordedFault, timeline: Timeline) -> bool:

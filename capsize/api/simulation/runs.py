@@ -196,9 +196,12 @@ def _diagnose(results: Results, testbed: SimulatedCore, repeat: str, report: Pat
 
 def _store_run(testbed: SimulatedCore, trial: Trial, store: Path) -> Path:
     """Keep a trial as the latest run of the store, and return its folder."""
+    from capsize.report.serve.disk_pages import refresh_index
+
     folder = new_folder(store, RUNS, trial.seed, datetime.now(UTC))
     testbed.keep(trial, folder, testbed.command(trial, folder))
     link_latest(folder)
+    refresh_index(store)
     return folder
 
 

@@ -27,6 +27,7 @@ from capsize.finding.reproducer import RealReproducer
 from capsize.finding.sources import read_finding
 from capsize.history import store as files
 from capsize.masking import add_choices, masked
+from capsize.report.serve.disk_pages import refresh_index
 from capsize.run.interrupts import interruptible
 from capsize.run.plan.upgrade import option_value
 from capsize.suite.workers import open_workers
@@ -115,6 +116,7 @@ def bisect(
 
         search = Bisection(versions, known, finding.tally, attempts)
         result = search.search()
+    refresh_index(root)
     repeat = shlex.join(["capsize", *sys.argv[1:]])
     if as_json:
         print(json.dumps(as_data(result, known, search.missing, repeat)))
