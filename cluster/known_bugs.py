@@ -31,11 +31,19 @@ class KnownBug:
     """A regular expression for what the server itself wrote in the anomaly: its crash output, refusal or log line."""
     logged: str = ""
     """A regular expression for a line in the log of any node."""
+    node_logged: tuple[str, ...] = ()
+    """The anomaly is a stall, and one node logged these texts in this order, the last one during the stall."""
+    leaderless: bool = False
+    """The anomaly is a stall, at whose end the nodes reported their roles, and none was the leader."""
+    way_out: str = ""
+    """How to avoid the bug, or to recover from it."""
 
     def __post_init__(self) -> None:
         """Raise ValueError if a fact cannot be used."""
         if isinstance(self.anomalies, str) or not self.anomalies:
             raise ValueError(f"known bug {self.name}: anomalies is {self.anomalies!r}; expected a list of names")
+        if isinstance(self.node_logged, str) or not all(self.node_logged):
+            raise ValueError(f"known bug {self.name}: node_logged is {self.node_logged!r}; expected a list of texts")
         for release in filter(None, (self.since, *self.fixed_in)):
             if isinstance(self.fixed_in, str) or _numbers(release) is None:
                 raise ValueError(f"known bug {self.name}: {release!r} is not a release; expected one such as '3.5.8'")

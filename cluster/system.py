@@ -207,6 +207,11 @@ class System(ABC):
 
     See docs/how-to/ignore-known-bugs.md.
     """
+    libraries: Mapping[str, str] = {}
+    """The Raft libraries that it embeds -> their versions, such as {"github.com/hashicorp/raft": "1.7.3"}.
+
+    Their known bugs then apply. capsize reads this from Go programs by itself, unless they are in an image.
+    """
     one_founder: bool = False
     """Whether the first node founds the cluster alone. The others then start one by one, once it takes writes."""
     first_node: int = 1

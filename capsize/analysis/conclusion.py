@@ -43,9 +43,10 @@ def conclude(results: CheckResults, *, on_verdict: OnVerdict | None = None, find
         on_verdict(results.merged())
     verdict, evidence = explain(results), results.evidence
     if evidence is not None:
-        from capsize.analysis.known_bugs import with_known_bugs
+        from capsize.analysis.known_bugs import bugs_of, with_known_bugs
 
-        verdict = with_known_bugs(verdict, evidence.system.known_bugs, evidence.run, evidence.timeline, evidence.logs)
+        bugs = bugs_of(evidence.system, evidence.run)
+        verdict = with_known_bugs(verdict, bugs, evidence.run, evidence.timeline, evidence.logs, evidence.log_files)
         if evidence.timeline.groups:
             from capsize.history.cluster.by_group import with_group_of_key
 

@@ -1,4 +1,4 @@
-"""Match the anomalies of a run with the known bugs of its system.
+"""Match the anomalies of a run with the known bugs of its system, and of the libraries that it embeds.
 
 A match rests on facts: the anomaly's name, operations and time, the release, the options, the faults, and what the
 servers wrote. It is no proof, because another bug may have the same symptoms. So it never changes a verdict.
@@ -11,10 +11,20 @@ from typing import Any
 
 from capsize.analysis.coverage_gaps import traits_of
 from capsize.cluster.known_bugs import KnownBug
+from capsize.cluster.library_bugs import bugs_of_libraries
+from capsize.cluster.system import System
 from capsize.history.cluster.timeline import RecordedFault, Timeline
 from capsize.history.cluster.upgrades import Stage, list_changes, stages
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, BugReference, Verdict, with_each_anomaly
+from capsize.trace.logs.reader import NodeLog
+
+
+def bugs_of(system: type[System], run: Mapping[str, Any]) -> list[KnownBug]:
+    """Return the system's own bugs, then those of its libraries. The adapter's word overrules that of the program."""
+    embedded = JsonObject.of(run).child("libraries")
+    libraries = {name: embedded.text(name) for name in embedded} | dict(system.libraries)
+    return [*system.known_bugs, *bugs_of_libraries(libraries)]
 
 
 def with_known_bugs(
@@ -23,10 +33,12 @@ def with_known_bugs(
     run: Mapping[str, Any],
     timeline: Timeline,
     logs: Callable[[], Iterable[str]],
+    log_files: Callable[[], Iterable[NodeLog]] = tuple,
 ) -> Verdict:
     """Return `verdict` with the first of `bugs` that each anomaly matches.
 
-    `run` is the content of run.json. `logs` yields the lines of all nodes' logs; it is called only if a bug needs it.
+    `run` is the content of run.json. `logs` yields the lines of all nodes' logs, and `log_files` those logs with their
+    times; they are called only if a bug needs them.
     A bug that only the upgraded servers have matches no anomaly from before the upgrade.
     """
     before, after = stages(run, timeline)
@@ -44,8 +56,10 @@ def with_known_bugs(
         times_ns = _times_ns(anomaly)
         is_upgraded = bool(upgrades_ns) and (not times_ns or upgrades_ns[0] <= max(times_ns))
         running = [bug for bug in possible if is_upgraded or _is_in(bug, before)]
-        bug = next((bug for bug in running if _matches(anomaly, bug, timeline)), None)
-        return anomaly if bug is None else replace(anomaly, known_bug=BugReference(bug.name, bug.title, bug.link))
+        for bug in running:
+            if _matches(anomaly, bug, timeline) and _matches_stall(anomaly, bug, log_files):
+                return replace(anomaly, known_bug=BugReference(bug.name, bug.title, bug.link, bug.way_out))
+        return anomaly
 
     return with_each_anomaly(verdict, matched)
 
@@ -63,6 +77,33 @@ def _matches(anomaly: Anomaly, bug: KnownBug, timeline: Timeline) -> bool:
     if bug.output and not re.search(bug.output, _output(anomaly)):
         return False
     return not bug.faults or any(_may_cause(fault, anomaly, bug) for fault in timeline.faults.values())
+
+
+def _matches_stall(anomaly: Anomaly, bug: KnownBug, log_files: Callable[[], Iterable[NodeLog]]) -> bool:
+    stall = JsonObject.of(anomaly.details).child("stall")
+    standing = stall.child("standing")
+    roles = {standing.child(node).text("role") for node in standing}
+    if bug.leaderless and (not any(roles) or "leader" in roles):
+        return False
+    if not bug.node_logged:
+        return True
+    start_ns, end_ns = stall.whole("start_ns"), stall.whole("end_ns")
+    if start_ns is None or end_ns is None:
+        return False
+    return any(_has_logged(log, bug.node_logged, start_ns, end_ns) for log in log_files())
+
+
+def _has_logged(log: NodeLog, texts: Sequence[str], start_ns: int, end_ns: int) -> bool:
+    """Return whether the log has `texts` in their order, the last one within this period."""
+    *earlier, last = texts
+    for offset, text in log.containing(texts):
+        if earlier:
+            earlier = earlier[1:] if earlier[0] in text else earlier
+        elif last in text:
+            times_ns = (line.time_ns for line in log.read(offset, offset + 1))
+            if any(time_ns is not None and start_ns <= time_ns <= end_ns for time_ns in times_ns):
+                return True
+    return False
 
 
 def _output(anomaly: Anomaly) -> str:

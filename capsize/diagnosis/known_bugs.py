@@ -1,5 +1,6 @@
 """The sentences about anomalies that match a known bug, for the terminal, the page and the issue."""
 
+import shlex
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -26,6 +27,16 @@ class Match:
     def link(self) -> str:
         """Where the bug is described."""
         return visible(self.bug.link, 600)
+
+    @property
+    def way_out(self) -> str:
+        """How to avoid the bug; "" if that is not known."""
+        return visible(self.bug.way_out, 600)
+
+    @property
+    def option(self) -> str:
+        """The option that accepts this bug, and no other."""
+        return shlex.join(["--ignore", visible(self.bug.name, 600)])
 
     @property
     def is_on_the_web(self) -> bool:

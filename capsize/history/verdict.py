@@ -49,6 +49,7 @@ class BugReference:
     name: str
     title: str
     link: str
+    way_out: str = ""
 
 
 @dataclass(frozen=True, slots=True)

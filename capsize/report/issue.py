@@ -145,6 +145,8 @@ def _known_bugs(anomalies: Iterable[Anomaly]) -> list[str]:
     for match in matches(anomalies):
         link = f"<{quote(match.link, safe=':/?&=#%')}>" if match.is_on_the_web else inline(match.link)
         lines += ["", f"> {inline(match.sentence)}. Another bug may have the same symptoms. {link}".rstrip()]
+        if match.way_out:
+            lines += [">", f"> Way out: {inline(match.way_out)}."]
     return lines
 
 

@@ -1,5 +1,6 @@
 """The record of a run as text: its verdict, a line for each test, and the failures by kind."""
 
+import shlex
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -74,6 +75,8 @@ def suite_lines(record: SuiteRecord, root: Path) -> list[str]:
     for rows in record.failures().values():
         lines += wrapped("  failure ", f"{failure_name(rows[0])} in {', '.join(row.name for row in rows)}")
         lines.append(terminal_line(f"          {relative(root / str(rows[0].folder) / store.REPORT)}"))
+    if known := dict.fromkeys(row.known_bug for row in record.tests if row.result == Result.FAILED and row.known_bug):
+        lines += wrapped("  accept  ", shlex.join(["--ignore", ",".join(known)]))
     for row in record.tests:
         if row.result == Result.UNKNOWN and row.folder is not None:
             lines.append(terminal_line(f"  unknown {relative(root / row.folder / store.REPORT)}"))

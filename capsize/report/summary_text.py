@@ -107,7 +107,8 @@ def _conclusion(summary: Summary, room: int) -> list[str]:
         notes.append(wrapped("  possible cause  ", summary.cause + others))
     for match in summary.known[:1]:
         link = [f"          {match.link}"] if match.link else []
-        notes.append([*wrapped("  known   ", match.sentence), *link])
+        notes.append([*wrapped("  known   ", match.sentence), *link, *wrapped("  accept  ", match.option, 1)])
+        notes.append(wrapped("  way out ", match.way_out))
     names = [f"{name} (no known bug)" if summary.known else name for name in summary.others]
     names += [f"the known bug {match.bug.name}" for match in summary.known[1:]]
     notes.append(wrapped("  also    ", ", ".join(names), 1))

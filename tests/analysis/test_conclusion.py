@@ -46,9 +46,18 @@ def test_the_evidence_of_a_run_reaches_each_step(tmp_path, monkeypatch):
     explain, diagnose = Mock(wraps=explained), Mock(wraps=with_diagnosis)
     monkeypatch.setattr("capsize.checker.explain.explanation.explained", explain)
     monkeypatch.setattr("capsize.diagnosis.diagnose.with_diagnosis", diagnose)
-    system = SimpleNamespace(known_bugs=[KnownBug("old", "it reads old values", "", ("stale-read", "lost-write"))])
+    system = SimpleNamespace(
+        known_bugs=[KnownBug("old", "it reads old values", "", ("stale-read", "lost-write"))], libraries={}
+    )
     evidence = SimpleNamespace(
-        system=system, run={}, timeline=Timeline(), logs=list, traces_on_one_clock=tuple, origin_ns=7, folder=tmp_path
+        system=system,
+        run={},
+        timeline=Timeline(),
+        logs=list,
+        log_files=list,
+        traces_on_one_clock=tuple,
+        origin_ns=7,
+        folder=tmp_path,
     )
     assert conclude(replace(results_of(1), evidence=evidence)).anomalies[0].known_bug.name == "old"
     assert explain.call_args.kwargs == {"traces": (), "origin": 7}

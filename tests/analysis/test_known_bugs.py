@@ -129,7 +129,7 @@ def test_the_match_and_its_link_are_shown_everywhere(tmp_path: Path) -> None:
     assert mentions(matched, *facts, BUG.link)
     assert mentions(screen[-1], "lost-write", "no known bug")
     known, new = json.loads((tmp_path / "verdict.json").read_text())["anomalies"]
-    assert known["known_bug"] == {"name": "old-reads", "title": BUG.title, "link": BUG.link}
+    assert known["known_bug"] == {"name": "old-reads", "title": BUG.title, "link": BUG.link, "way_out": ""}
     assert "known_bug" not in new
     write_issue(tmp_path)
     sentence = matched.removeprefix("known").strip().removesuffix(f" ({BUG.link})")

@@ -30,9 +30,7 @@ def fingerprint_of_cluster(cluster: Cluster, workload: object = None) -> str:
 
     The user's adapter, client and workload count, too: the fix may be a flag of the server, or be in its client.
     """
-    paths = {path for node in cluster.nodes for path in node.uploaded}
-    if not isinstance(cluster.system, Maelstrom | RunsImages):  # their nodes run a launcher of capsize
-        paths.update(path for node in cluster.nodes for path in _files_of_node(node))
+    paths = files_of_servers(cluster)
     paths.update(files_of_class(type(workload)))
     texts: list[str] = []
     for system in filter(None, (cluster.system, cluster.then)):
@@ -41,13 +39,22 @@ def fingerprint_of_cluster(cluster: Cluster, workload: object = None) -> str:
             texts += system.image_digests()
         elif system.image:  # its tag stays when it is rebuilt
             texts.append(getattr(cluster.backend, "image_id", ""))
-        if isinstance(system, Maelstrom):
-            paths |= files_of_command(system.argv, Path())
         if isinstance(system, DescribedSystem):
             texts.append(json.dumps(system.description, sort_keys=True, default=str))
             client = list(map(str, system.description["client"].get("command", [])))
             paths |= files_of_command(client, system.folder)
     return digest_of((path for path in paths if not _is_launcher(path)), texts)
+
+
+def files_of_servers(cluster: Cluster) -> set[Path]:
+    """Return the files and folders of this machine that the nodes of a started cluster run."""
+    paths = {path for node in cluster.nodes for path in node.uploaded}
+    if not isinstance(cluster.system, Maelstrom | RunsImages):  # their nodes run a launcher of capsize
+        paths.update(path for node in cluster.nodes for path in _files_of_node(node))
+    for system in (cluster.system, cluster.then):
+        if isinstance(system, Maelstrom):
+            paths |= files_of_command(system.argv, Path())
+    return paths
 
 
 def fingerprint_of_command(command: str) -> str:

@@ -22,7 +22,8 @@ from capsize.masking import add_workload_source
 from capsize.nemesis.schedule import Schedule
 from capsize.run.evidence.removal import dump_logs
 from capsize.run.monitors.machine_watch import is_full
-from capsize.run.origin.fingerprint import files_of_class, fingerprint_of_cluster
+from capsize.run.origin.embedded_libraries import embedded_libraries
+from capsize.run.origin.fingerprint import files_of_class, files_of_servers, fingerprint_of_cluster
 from capsize.run.origin.provenance import origin, product, tested_program, users_program
 from capsize.run.plan.missing_hooks import is_users_own, missing_hooks, needs_changed_code
 from capsize.run.plan.planner import RunPlan
@@ -110,6 +111,7 @@ class RunRecord:
             config=plan.resolved_config.to_json(),
             kinds=_list_required_faults(plan.schedule),
             release=cluster.release(),
+            libraries=embedded_libraries(files_of_servers(cluster)),
             fingerprint=fingerprint_of_cluster(cluster, plan.workload),
         )
 
