@@ -88,6 +88,14 @@ def test_a_workload_that_does_not_work_is_tried_only_once(capsize, monkeypatch):
     assert (tried, len(tests.tries), list(answer.values()).count("skipped")) == (["large"], 2, 1)
 
 
+@pytest.mark.parametrize(("words", "first"), [("", "no-fault"), ("--system etcd -w etcd-expiry", "restart")])
+def test_the_shortest_test_goes_first(capsize, monkeypatch, words, first):
+    tests = ScriptedTests(monkeypatch)
+    monkeypatch.setattr("capsize.suite.preparation.prepare_systems", lambda plan, backend: None)
+    capsize(f"run -k no-fault -k restart -k aged {words}")
+    assert next(iter(tests.tries)) == first
+
+
 def test_a_hidden_state_is_tried_again_with_fewer_snapshots_and_another_seed(capsize, monkeypatch):
     tests = ScriptedTests(monkeypatch, {"new-leader": ["hidden", "passed"]})
     assert results(capsize("run -k new-leader --json")[1]) == {"new-leader": "passed"}
