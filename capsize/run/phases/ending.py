@@ -227,7 +227,9 @@ class Ending:
         test, last = self._test, self._last
         if test.observer is None:
             test.show(Phase.FINAL_REQUESTS)
+            test.clients.resume_probes()  # those of a class with queries are operations of the history
             last.send(test.groups.current())
+            test.clients.end_probes()
         else:
             last.ask_for_reads()
         has_waited = self._has_stuck_member()

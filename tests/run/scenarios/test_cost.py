@@ -57,6 +57,7 @@ def test_asking_a_lagging_follower_takes_few_requests(tmp_path, is_class, most):
     scenario = next(each for each in Timeline.of(history).faults.values() if each.name == "lagging-follower")
     calls_ns = history.columns.call_ns
     assert scenario.landed
+    assert not Timeline.of(history).lines("unserved"), "the ending waited out a limit"
     assert 12 <= ((scenario.start_ns <= calls_ns) & (calls_ns <= scenario.over_ns)).sum() <= most
 
 
