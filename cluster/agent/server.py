@@ -192,7 +192,7 @@ def main() -> None:
         serve(**config)
     while (code := wait_for(fork(partial(serve, **config)))) == RENEW_CODE:
         pass
-    sys.exit(code)
+    os._exit(code)
 
 
 def serve(**config: Any) -> NoReturn:

@@ -307,7 +307,7 @@ class _Engine:
 
         try:
             if thing.kind == "container":
-                self.api.remove_container(thing.id, force=True, v=True)
+                remove_container(self.api, thing.id)
             elif thing.kind == "volume":
                 self.api.remove_volume(thing.id)
             else:
@@ -320,6 +320,16 @@ class _Engine:
         except requests.exceptions.RequestException as error:
             return str(error)
         return ""
+
+
+def remove_container(api: Any, container: str) -> None:
+    """Remove a container with its anonymous volumes. Raises the engine's errors."""
+    import docker.errors
+
+    try:
+        api.remove_container(container, force=True, v=True)
+    except docker.errors.APIError:  # Podman fails to kill a container that is ending by itself
+        api.remove_container(container, force=True, v=True)
 
 
 def thaw_inside(api: Any, container: str) -> None:

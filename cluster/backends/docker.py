@@ -12,7 +12,7 @@ With SYS_ADMIN it runs without an AppArmor profile, which would forbid mounts.
 Clients connect to the containers' own addresses if this machine has a route to them, else through `docker_relay`.
 
 Within `reuse.keeping_hosts`, a cluster may take the containers and the network of an earlier one. It gets new agents,
-disks and port numbers, and only if the containers are exactly as they were at their start.
+disks, port numbers and a new relay, and only if the containers are exactly as they were at their start.
 """
 
 import contextlib
@@ -39,7 +39,7 @@ from capsize.cluster.agent.launch import command
 from capsize.cluster.agent.links.probes import send_token
 from capsize.cluster.agent.protocol import begin
 from capsize.cluster.backends.backend import Backend
-from capsize.cluster.backends.cleanup import thaw_inside
+from capsize.cluster.backends.cleanup import remove_container, thaw_inside
 from capsize.cluster.backends.docker_engine import (
     BASE,
     BASE_GLIBC,
@@ -119,7 +119,8 @@ class DockerBackend(Backend):
         self._network = f"capsize-{label}"
         self._subnet = ""
         self._relay: Relay | None = None
-        self._always_relay = _always_relay()
+        self._needs_relay = _always_relay()
+        """Whether the user asks for the relay, or the containers were found to be out of reach."""
 
     @cached_property
     def platform(self) -> Platform:
@@ -171,7 +172,7 @@ class DockerBackend(Backend):
     def create(self, count: int, first: int = 1) -> Sequence[Node]:
         kept = kept_hosts()
         kind = engine_address(), self._system, self.base, self._asked, repr(self.container), count, first
-        if kept is not None and kept.wants(kind) and not (self.image or self.node_names or self._always_relay):
+        if kept is not None and kept.wants(kind) and not (self.image or self.node_names):
             self._kind = kind
             holder = kept.take(kind)
             if isinstance(holder, DockerBackend) and self._take_over(holder, names_of(count, first)):
@@ -184,7 +185,8 @@ class DockerBackend(Backend):
                 if self._volume is not None:
                     self._client.api.create_volume(self._volume, labels=self._labels())
                 self._create_nodes(self.node_names or names_of(count, first), image)
-                if self._always_relay or not self._has_route():
+                self._needs_relay = self._needs_relay or not self._has_route()
+                if self._needs_relay:
                     self._start_relay(image)
         except BaseException:
             self.destroy()
@@ -198,10 +200,14 @@ class DockerBackend(Backend):
         self._client, self._manifest, self._containers = holder._client, holder._manifest, holder._containers
         self._network, self._subnet = holder._network, holder._subnet
         self._earlier_clusters = holder._earlier_clusters + 1
+        self._needs_relay |= holder._needs_relay
         try:
             with ThreadPoolExecutor(len(names)) as pool:
                 self.nodes = nodes = tuple(pool.map(self._node, names, self._addresses(names).values()))
             problem = next(filter(None, (node.disk_problem for node in nodes)), "")
+            if self._needs_relay and not problem:
+                with docker_errors("docker: cannot start the relay"):
+                    self._start_relay(node_image(self._client, self.base))
         except BackendError as error:
             problem = str(error)
         except BaseException:
@@ -255,7 +261,7 @@ class DockerBackend(Backend):
     def _start_relay(self, image: str) -> None:
         """Start the relay in a container of its own: to the nodes it is a client, and no fault hits it."""
         api: Any = self._client.api
-        container = f"capsize-{self.label}.relay"  # no node's name has this form
+        container = self._relay_name()
         self._record("container", name=container)
         endpoint = api.create_endpoint_config(ipv4_address=str(ipaddress.IPv4Network(self._subnet)[RELAY_HOST]))
         made = api.create_container(
@@ -277,6 +283,16 @@ class DockerBackend(Backend):
             add_route(node.address, self._relay.local_address)
         if self.nodes[0].clients_shut_out():
             raise BackendError("docker: the engine drops packets between containers of one network")
+
+    def _relay_name(self) -> str:
+        return f"capsize-{self.label}.relay"  # no node's name has this form
+
+    def _stop_relay(self) -> None:
+        relay, self._relay = self._relay, None
+        if relay is not None:
+            for node in self.nodes:
+                remove_route(node.address)
+            relay.close()
 
     def _labels(self) -> dict[str, str]:
         return {RUN_LABEL: self.label, OWNER_LABEL: str(ProcessIdentity.this())}
@@ -416,21 +432,23 @@ class DockerBackend(Backend):
         if self._is_handed_over or self._hand_over():
             return ()
         self._disconnect()
-        relay, self._relay = self._relay, None
-        if relay is not None:
-            for node in self.nodes:
-                remove_route(node.address)
-            relay.close()
+        self._stop_relay()
         with contextlib.closing(self._client):
             return self._finish(thawed=self._quit())
 
     def _hand_over(self) -> bool:
         """Empty the hosts, and keep them for the next cluster; return False if that is not wanted or not safe."""
         kept, kind = kept_hosts(), self._kind
-        is_simple = self.has_passed and self._relay is None and self.disk != "ext4"
+        is_simple = self.has_passed and self.disk != "ext4"
         if kept is None or kind is None or not kept.wants(kind) or not is_simple or not self.nodes or self.heal():
             return False
         renewals, problems = [begin(node.agent.renew) for node in self.nodes], list[str]()
+        if self._relay is not None:
+            self._stop_relay()
+            try:
+                self._remove_container(self._relay_name())
+            except OSError as error:  # all errors of the engine
+                problems.append(str(error))
         for renewal in renewals:
             try:
                 problems += renewal()
@@ -485,7 +503,7 @@ class DockerBackend(Backend):
 
     def _remove_container(self, container: str) -> None:
         with contextlib.suppress(docker.errors.NotFound):
-            self._client.api.remove_container(container, force=True, v=True)
+            remove_container(self._client.api, container)
 
 
 def has_address(address: str) -> bool:

@@ -14,7 +14,7 @@ import pytest
 from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.backends.docker import DockerBackend
 from capsize.cluster.backends.docker_engine import RUN_LABEL, connect
-from capsize.cluster.backends.local import LocalBackend
+from capsize.cluster.backends.local import LocalBackend, LocalNode
 from capsize.cluster.backends.reuse import keeping_hosts, kept_hosts
 from capsize.cluster.backends.run_manifest import run_manifests
 from capsize.cluster.link_quality import LinkQuality
@@ -28,9 +28,10 @@ FORKED_WITHOUT_EXEC = 0x40
 TIME_SERVER = """
 import socket, sys, time
 server = socket.create_server((sys.argv[1], int(sys.argv[2])))
-connection = server.accept()[0]
-connection.sendall(str(time.time()).encode())
-time.sleep(600)
+connections = []
+for _ in range(100):
+    connections.append(server.accept()[0])
+    connections[-1].sendall(str(time.time()).encode())
 """
 
 
@@ -73,7 +74,7 @@ def serve_time(node):
     """Start a server, and return a connection on which it has sent its time, and how far that is ahead."""
     node.start(Command((node.python, "-Sc", TIME_SERVER, *map(str, node.listen("peer")))))
     assert wait_until(lambda: node.agent.listeners(), 60.0)
-    connection = socket.create_connection(node.reach("peer", frm=node), 60.0)
+    connection = socket.create_connection(node.reach("peer", frm=node if isinstance(node, LocalNode) else None), 60.0)
     return connection, float(connection.recv(100)) - time.time()
 
 
@@ -87,9 +88,15 @@ def lineage(node):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    "kind", [pytest.param(LocalBackend, marks=pytest.mark.fuse), pytest.param(DockerBackend, marks=pytest.mark.docker)]
+    ("kind", "relay"),
+    [
+        pytest.param(LocalBackend, "auto", marks=pytest.mark.fuse),
+        pytest.param(DockerBackend, "auto", marks=pytest.mark.docker),
+        pytest.param(DockerBackend, "always", marks=pytest.mark.docker),
+    ],
 )
-def test_the_next_cluster_is_forked_without_the_data_faults_connections_and_clocks_of_the_last(create, kind):
+def test_the_next_cluster_is_forked_without_old_data_faults_connections_and_clocks(create, monkeypatch, kind, relay):
+    monkeypatch.setenv("CAPSIZE_RELAY", relay)
     backend, (one, two) = create(kind)
     parent, port = lineage(one)[0], one.listen("peer")
     one.prepare(frozenset({"clock"}))
@@ -109,6 +116,7 @@ def test_the_next_cluster_is_forked_without_the_data_faults_connections_and_cloc
 
     backend, (first, second) = create(kind)
     assert lineage(first) == (parent, True)
+    assert backend.relayed or relay == "auto"
     assert getattr(first, "container", None) == getattr(one, "container", None)
     with connection, contextlib.suppress(ConnectionResetError):
         assert connection.recv(100) == b""
