@@ -11,7 +11,7 @@ import math
 import time
 from collections.abc import Iterable, Iterator, Sequence
 from concurrent.futures import Future
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
@@ -24,12 +24,12 @@ from capsize.hunt.search import GENERATION_SIZE, simulate_as_stored, simulate_ba
 from capsize.hunt.session import Hunt
 from capsize.hunt.triage import Repetition
 from capsize.run.interrupts import EndedEarly, Interruption
-from capsize.suite.loop import play
+from capsize.suite.loop import Job, play
 from capsize.suite.parallel_note import PARALLEL_NOTE, may_have_shared
 from capsize.suite.result import TestResult
 from capsize.suite.test import Test
 from capsize.suite.trial import Trial, TrialResult
-from capsize.suite.workers import Call, InProcess, Task, Workers
+from capsize.suite.workers import Call, InProcess, Workers
 from capsize.suite.workers.clusters import ClusterWorkers
 from capsize.text.formatting import count
 
@@ -45,17 +45,14 @@ SAVE_EVERY_S = 1.0
 TIME_IS_OVER = "time limit reached"
 
 
-@dataclass(frozen=True, slots=True, eq=False)
-class NewTrials:
-    """A job that simulates the trials at these positions."""
+@dataclass(slots=True, eq=False)
+class NewTrials(Job[list[Trial] | int]):
+    """A job that simulates the trials at these positions. It is given the trials, or the position of a batch."""
 
-    task: Task[Any, list[TrialResult]]
-    given: list[Trial] | int
-    """The trials, or the position of a batch."""
     positions: Sequence[int]
 
 
-Job = HuntTry | NewTrials | Repetition
+HuntJob = HuntTry | NewTrials | Repetition
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,12 +97,9 @@ class _Supply:
         self._positions = itertools.filterfalse(set(hunt.finished).__contains__, itertools.count(self._processed))
         self._started = hunt.runs
         """The tests that count against the limit: all that have begun, except those that could not run."""
-        self._started_s: dict[Job, float] = {}
-        """When each running job began."""
-        self._with_company: set[Job] = set()
         self._failures, self._doubts = Failures(hunt.log), Doubts()
-        self._beside_failure: set[Job] = set()
-        """The jobs that ran when the latest one failed. One cause fails them all, so they count as one."""
+        self._failed_at_s = -math.inf
+        """When a job last could not run. One cause fails all jobs that ran then, so they count as one."""
         self._findings_first = self._has_announced_end = self._has_ended_workers = False
         self._has_new_run = True
         self._shown_at_s, self._saved_at_s = 0.0, time.monotonic()
@@ -120,24 +114,20 @@ class _Supply:
             return TIME_IS_OVER
         return "all tests done" if limits.runs is not None and self._started >= limits.runs else None
 
-    def next_job(self, running: Sequence[Job]) -> Job | None:
+    def next_job(self, running: Sequence[HuntJob]) -> HuntJob | None:
         if self._failures.pause_s and not self.end_reason():
             if running:
                 return None
             self._interruption.wait(min(self._failures.pause_s, self._limits.seconds - self._hunt.state.seconds))
             self._failures.pause_s = 0
         self._announce_end(running)
-        if running and (self._doubts.waiting or any(isinstance(each, HuntTry) and each.is_alone for each in running)):
+        if self._interruption.by or (running and self._doubts.waiting):
             return None
-        job: Job | None = None
         with contextlib.suppress(EndedEarly):  # the first trials play scripts
-            job = None if self._interruption.by else self._choose_job(running, ending=self.end_reason() is not None)
-        if job is not None:
-            self._started_s[job] = time.monotonic()
-            self._with_company.update([*running, job] if running else ())
-        return job
+            return self._choose_job(running, ending=self.end_reason() is not None)
+        return None
 
-    def _choose_job(self, running: Sequence[Job], *, ending: bool) -> Job | None:
+    def _choose_job(self, running: Sequence[HuntJob], *, ending: bool) -> HuntJob | None:
         hunt = self._hunt
         if self._doubts.waiting:
             return self._doubts.waiting.popleft()
@@ -151,7 +141,7 @@ class _Supply:
         self._started += len(job.positions)
         return job
 
-    def _new_job(self, positions: Iterator[int], running: Sequence[Job]) -> HuntTry | NewTrials:
+    def _new_job(self, positions: Iterator[int], running: Sequence[HuntJob]) -> HuntTry | NewTrials:
         hunt, simulator = self._hunt, self._hunt.search.simulator
         if hunt.generator is None:
             assert simulator is not None
@@ -164,25 +154,23 @@ class _Supply:
         assert simulator is not None
         return NewTrials(Call(partial(simulate_batch, simulator, hunt.state.seed)), position, [position])
 
-    def finish(self, job: Job, future: Future[Any]) -> None:
-        began_s, had_company = self._started_s.pop(job), job in self._with_company
-        self._with_company.discard(job)
+    def finish(self, job: HuntJob, future: Future[Any]) -> None:
         hunt, result = self._hunt, self._result_of(job, future)
         known = len(hunt.findings)
         self._has_new_run |= result is None or isinstance(job.given, Test)
         if isinstance(job, Repetition):
             is_other_failure = (result is not None or not self._interruption.by) and job.record(result)
             if is_other_failure and isinstance(job.given, Test) and isinstance(result, TestResult):
-                self._weigh(HuntTry(job.task, job.given, had_company=had_company, began_s=began_s), result)
+                self._weigh(HuntTry(job.task, job.given, had_company=job.had_company, began_s=job.began_s), result)
         elif isinstance(job, HuntTry) and (result is not None or job.tries):
-            self._weigh(replace(job, had_company=had_company, began_s=began_s), result or TestResult(Result.LEFT))
+            self._weigh(job, result or TestResult(Result.LEFT))
         elif result is None:
             self._started -= len(job.positions)
             if not self._interruption.by:
                 self._waiting |= dict.fromkeys(job.positions)
         else:
             self._waiting |= zip(job.positions, result, strict=True)
-        if any(may_have_shared(new.run(new.first), len(self._started_s) + 1) for new in hunt.findings[known:]):
+        if job.had_company and any(may_have_shared(new.run(new.first)) for new in hunt.findings[known:]):
             hunt.log(PARALLEL_NOTE)
 
     def _weigh(self, job: HuntTry, result: TestResult) -> None:
@@ -207,7 +195,7 @@ class _Supply:
         """Record the failures that got no further try."""
         self._record(self._doubts.give_up())
 
-    def _result_of(self, job: Job, future: Future[Any]) -> Any:
+    def _result_of(self, job: HuntJob, future: Future[Any]) -> Any:
         """Return the result of a job; None if it could not run."""
         try:
             result = future.result()
@@ -219,8 +207,8 @@ class _Supply:
             if not isinstance(error, CapsizeError):
                 logger.exception("a test ended with an unexpected error")
             self._hunt.state.failed += 1
-            if job not in self._beside_failure:
-                self._beside_failure = set(self._started_s)
+            if job.began_s >= self._failed_at_s:
+                self._failed_at_s = time.monotonic()
                 known = (
                     error if isinstance(error, CapsizeError) else CapsizeError(f"unexpected error: {in_words(error)}")
                 )
@@ -229,7 +217,7 @@ class _Supply:
         self._failures.in_a_row = 0
         return None if isinstance(result, TestResult) and result.result == Result.LEFT else result
 
-    def tick(self, running: Sequence[Job]) -> None:
+    def tick(self, running: Sequence[HuntJob]) -> None:
         hunt, now_s = self._hunt, time.monotonic()
         if self._interruption.by and not self._has_ended_workers:
             self._has_ended_workers = True
@@ -240,10 +228,11 @@ class _Supply:
         self._process_in_order()
         if self._has_new_run:
             self._has_new_run = False
+            oldest_s = min((job.began_s for job in running), default=math.inf)
             hunt.folder.remove_old_runs(
                 self._limits.disk_bytes,
                 keep=hunt.triage.evidence | self._doubts.evidence,
-                busy_since_s=min(self._started_s.values(), default=math.inf) - now_s + time.time() - FILE_TIME_STEP_S,
+                busy_since_s=oldest_s - now_s + time.time() - FILE_TIME_STEP_S,
                 starting=max(0, self._workers.size - len(running)),
             )
         if now_s - self._shown_at_s >= SHOW_EVERY_S:
@@ -273,7 +262,7 @@ class _Supply:
                 ready = {}
         self._hunt.record_trials(ready)
 
-    def _announce_end(self, running: Sequence[Job]) -> None:
+    def _announce_end(self, running: Sequence[HuntJob]) -> None:
         """Say once what the hunt still has to finish when it is ending, or is about to."""
         hunt, reason, notice = self._hunt, self.end_reason(), None
         if self._has_announced_end or self._interruption.by == TIME_LIMIT:

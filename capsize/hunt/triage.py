@@ -21,13 +21,14 @@ from capsize.hunt.finding import UNCONFIRMED_FIX, Failure, HuntFinding
 from capsize.hunt.folder import FINDINGS, HuntFolder
 from capsize.hunt.state import HuntState
 from capsize.run.interrupts import EndedEarly
+from capsize.suite.loop import Job
 from capsize.suite.playing import PlayTest
 from capsize.suite.result import TestResult
 from capsize.suite.test import Test
 from capsize.suite.testbeds.fingerprint import has_other_driver, why_gone
 from capsize.suite.testbeds.simulated import SimulatedCore
 from capsize.suite.trial import Trial, TrialResult
-from capsize.suite.workers import Call, Task
+from capsize.suite.workers import Call
 
 SEARCH_S, SEARCH_TESTS = 600.0, 30
 """The tries of a finding get this time, or that of this many tests if the system is slow."""
@@ -35,15 +36,13 @@ MAX_FRESH_SEEDS = 400
 """`capsize shrink` can spend more on the rate of a simulated finding."""
 
 
-@dataclass(frozen=True, slots=True, eq=False)
-class Repetition:
+@dataclass(slots=True, eq=False)
+class Repetition(Job[Test | Trial]):
     """A job that shrinks a finding or measures its rate. `record` takes its result; None if it could not run.
 
     It returns True if the result is a failure of another kind.
     """
 
-    task: Task[Any, Any]
-    given: Test | Trial
     hunted: HuntFinding
     record: Callable[[Any], bool | None]
 

@@ -4,20 +4,11 @@ from collections import deque
 from collections.abc import Callable, Generator, Iterable
 from concurrent.futures import Future
 from contextlib import closing
-from dataclasses import dataclass
 from itertools import islice
-from typing import Any
 
 from capsize.run.interrupts import EndedEarly, Interruption
-from capsize.suite.loop import turns
+from capsize.suite.loop import Job, turns
 from capsize.suite.workers import Call, Task, Workers
-
-
-@dataclass(slots=True)
-class _Job:
-    task: Task[Any, Any]
-    given: Any
-    future: Future[Any] | None = None
 
 
 def in_order[GIVEN, RESULT](
@@ -34,23 +25,20 @@ def in_order[GIVEN, RESULT](
     have begun still come, and then EndedEarly is raised. Closing the generator waits for the jobs that run; without
     `waits`, it first ends them, and all other work of these workers.
     """
-    left, started, interruption = iter(given), deque[_Job](), interruption or Interruption()
+    left, started, interruption = iter(given), deque[Job[GIVEN]](), interruption or Interruption()
+    ended: dict[Job[GIVEN], Future[RESULT]] = {}
 
-    def next_job(_running: object) -> _Job | None:
+    def next_job(_running: object) -> Job[GIVEN] | None:
         for each in left:
-            started.append(_Job(task, each))
+            started.append(Job(task, each))
             return started[-1]
         return None
 
-    def finish(job: _Job, future: Future[Any]) -> None:
-        job.future = future
-
-    loop = turns(next_job, finish, workers, interruption)
+    loop = turns(next_job, ended.__setitem__, workers, interruption)
     try:
         for _ in loop:
-            while started and (future := started[0].future) is not None:
-                started.popleft()
-                yield future.result()
+            while started and started[0] in ended:
+                yield ended.pop(started.popleft()).result()
     finally:
         left = iter(())
         if started and not waits:

@@ -1,7 +1,9 @@
 """The one loop of `run`, `campaign`, `hunt`, `shrink` and `replay`. They differ only in their supply of jobs."""
 
+import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, wait
+from dataclasses import dataclass, field
 from typing import Any, Protocol
 
 from capsize.run.interrupts import Interruption
@@ -10,17 +12,22 @@ from capsize.suite.workers import Task, Workers
 TICK_S = 0.25
 
 
-class Job(Protocol):
-    """One call of `task.execute(given)`, in any process."""
+@dataclass(slots=True, eq=False)
+class Job[GIVEN]:
+    """One call of `task.execute(given)`, in any process. The loop notes when it began, and whether others ran too."""
+
+    task: Task[Any, Any]
+    given: GIVEN
+    began_s: float = field(default=0.0, kw_only=True)
+    had_company: bool = field(default=False, kw_only=True)
 
     @property
-    def task(self) -> Task[Any, Any]: ...
+    def is_alone(self) -> bool:
+        """Whether no other job may begin while it runs."""
+        return False
 
-    @property
-    def given(self) -> Any: ...
 
-
-class Supply[J: Job](Protocol):
+class Supply[J: Job[Any]](Protocol):
     """Chooses the jobs, keeps their results, and knows its limits."""
 
     def next_job(self, running: Sequence[J], /) -> J | None:
@@ -35,13 +42,13 @@ class Supply[J: Job](Protocol):
         """Show the progress, or save it. This is called a few times a second, except while a job runs in-process."""
 
 
-def play[J: Job](supply: Supply[J], workers: Workers, interruption: Interruption) -> None:
+def play[J: Job[Any]](supply: Supply[J], workers: Workers, interruption: Interruption) -> None:
     """Run jobs until the supply has none left. After the interruption, only finish those that have begun."""
     for running in turns(supply.next_job, supply.finish, workers, interruption):
         supply.tick(running)
 
 
-def turns[J: Job](
+def turns[J: Job[Any]](
     next_job: Callable[[Sequence[J]], J | None],
     finish: Callable[[J, Future[Any]], object],
     workers: Workers,
@@ -51,8 +58,12 @@ def turns[J: Job](
     running: dict[Future[Any], J] = {}
     while True:
         while not interruption.by and len(running) < workers.size and not any(map(Future.done, running)):
-            if (job := next_job(list(running.values()))) is None:
+            others = list(running.values())
+            if any(each.is_alone for each in others) or (job := next_job(others)) is None:
                 break
+            job.began_s = time.monotonic()
+            for each in [*others, job] if others else ():
+                each.had_company = True
             running[workers.submit(job.task, job.given)] = job
         if not running:
             return

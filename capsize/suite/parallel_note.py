@@ -8,10 +8,8 @@ from capsize.run.plan.missing_hooks import is_users_own
 PARALLEL_NOTE = "note      several runs ran at a time; if your servers share a fixed file or port, use --workers 1"
 
 
-def may_have_shared(run: Path, workers: int) -> bool:
-    """Return whether a run failed while the user's servers ran as local processes, beside those of other runs."""
-    if workers <= 1:
-        return False
+def may_have_shared(run: Path) -> bool:
+    """Return whether a test that had company failed while the user's servers ran as local processes."""
     stored = StoredRun.read(run)
     is_local = stored.facts.child("backend").text("name") == "local"
     return stored.verdict.valid is False and is_local and is_users_own(stored.facts.child("config").text("system"))

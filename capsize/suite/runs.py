@@ -80,12 +80,8 @@ class Runs:
 
     def next_job(self, running: Sequence[Try], /) -> Try | None:
         """Return a try of the earliest run that has one."""
-        if any(job.is_alone for job in running):
-            return None
         for suite in self._suites():
             if (job := suite.next_job(running)) is not None:
-                for each in [*running, job] if running else ():
-                    each.had_company = True
                 self._owners[job] = suite
                 return job
             self._report(suite)
@@ -108,10 +104,10 @@ class Runs:
         played = suite.finish(job, future, self._clusters.foreign_since(job.began_s) if self._clusters else frozenset())
         if suite.shared and self._clusters is not None:
             self._clusters.stay_alone(f"all clusters use {min(suite.shared)}")
-        is_shared = played.finished is not None and played.result == Result.FAILED and job.had_company
         for line in played.lines:
             self._log_once(line)
-        if is_shared and played.finished is not None and may_have_shared(played.finished.folder, 2):
+        failed = played.finished if played.result == Result.FAILED else None
+        if job.had_company and failed is not None and may_have_shared(failed.folder):
             self._log_once(PARALLEL_NOTE)
         if suite.ended_by is not None and suite.record.campaign is None and self._owners:
             self._stop()

@@ -8,7 +8,6 @@ from collections.abc import Sequence, Set
 from concurrent.futures import Future
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
-from typing import Any
 
 from capsize.checker.cluster.trouble import Kind, troubles_of
 from capsize.cluster.backends.run_manifest import ProcessIdentity
@@ -23,12 +22,12 @@ from capsize.run.plan.why_not import why_not
 from capsize.suite.busy_machine import can_cause_error
 from capsize.suite.library import PlayLibrary
 from capsize.suite.listing import Listing
+from capsize.suite.loop import Job
 from capsize.suite.playing import PlayTest
 from capsize.suite.result import TestResult
 from capsize.suite.retries import Again, Confirmed, EndedTry, confirmed_by, further_try, result_of, shared_resources
 from capsize.suite.selection import Selection
 from capsize.suite.test import LIBRARY, RANDOM, Test, seed_for
-from capsize.suite.workers import Task
 from capsize.text.progress_lines import warning
 
 logger = logging.getLogger(__name__)
@@ -40,14 +39,10 @@ MAX_ERRORS = 3
 
 
 @dataclass(slots=True, eq=False)
-class Try:
+class Try(Job[Test]):
     """The job that plays a test once. `again` is None for its first try."""
 
-    task: Task[Test, Any]
-    given: Test
     again: Again | None = None
-    had_company: bool = False
-    began_s: float = 0.0
 
     @property
     def is_alone(self) -> bool:
@@ -213,7 +208,7 @@ class Suite:
                 self._settle(job.given, TestResult(Result.SKIPPED, obstacle))
             else:
                 self._running += 1
-                job.given, job.began_s = self._with_setup(job), time.monotonic()
+                job.given = self._with_setup(job)
                 return job
         return None
 

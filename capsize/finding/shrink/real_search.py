@@ -16,17 +16,16 @@ from capsize.finding.sources import schedule_of
 from capsize.history.suite_record import Result
 from capsize.report.stored_run import StoredRun
 from capsize.run.runner import Finished
+from capsize.suite.loop import Job
 from capsize.suite.playing import PlayTest
 from capsize.suite.result import TestResult
 from capsize.suite.test import Test
 
 
-@dataclass(frozen=True, slots=True)
-class TryJob:
+@dataclass(slots=True, eq=False)
+class TryJob(Job[Test]):
     """A job that makes one try."""
 
-    task: PlayTest
-    given: Test
     planned: PlannedTry
 
 
