@@ -22,7 +22,9 @@ node.command = ["{{python}}", "{{install}}/{SERVER.name}", "{{listen.http}}", "{
 client = {{command = ["{{python}}", "client.py", "{{reach.http}}"], reconnects = true, status = true}}
 """
 NOTES_START = 'print(os.getpid(), sys.argv[1], file=open("starts", "a"), flush=True)\nHOST, '
-HANGS = """    if f == "read" and body != "None":
+HANGS = """    if f == "write" and key in range(10):
+        open("is-loaded", "w").close()
+    if f == "read" and os.path.exists("is-loaded"):
         threading.Event().wait(120)
     text = """
 
