@@ -13,8 +13,8 @@ LINKS_SHOWN = 3
 BYPASSED = "bypassed_ports"
 """The ports over which nodes reached each other in spite of a cut."""
 PROXY_REMEDY = (
-    "let each server advertise {reach.PORT}; if it takes its own address from {members}, write "
-    'own_address = "reach" under [node]. Or use --backend docker (docs/reference/hooks.md#addresses)'
+    'let each server advertise {reach.PORT} (own_address = "reach" puts it into {members}), or use --backend docker '
+    "(docs/reference/hooks.md#addresses)"
 )
 
 
