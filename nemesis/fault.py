@@ -7,7 +7,6 @@ command proves nothing.
 """
 
 import functools
-import logging
 import random
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Iterable, Mapping
@@ -21,7 +20,6 @@ from capsize.nemesis.target import OF_VOTERS, QUORUMS, Target, asks_for_status, 
 from capsize.nemesis.trigger import Trigger
 from capsize.seed import stream
 
-log = logging.getLogger(__name__)
 Wait = Callable[[float | None], bool]
 """Waits for some seconds, or until the fault's time is over (None); returns whether the fault must end now."""
 

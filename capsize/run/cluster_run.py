@@ -472,16 +472,6 @@ class ClusterRun:
             self._cut_short_by = f"the command for stacks, which ended {', '.join(ended)}"
             self.interruption.set()  # whatever failed from now on would not be the server's bug
 
-    def end_within(self, seconds: float, why: str) -> None:
-        """Limit recovery and final reads: after this time they end as after a signal, but only for this run."""
-
-        def cut_short() -> None:
-            if self.waiter.sleep(seconds, IDLE):
-                self._cut_short_by = why
-                self.interruption.set()
-
-        SupervisedThread("time-limit", cut_short).start()
-
     def check(self, *, remove: bool = False) -> Verdict:
         """Check the finished run, and keep the nodes' data if it is invalid.
 

@@ -19,14 +19,8 @@ class Lanes:
     A client connects again if its node has another of the `pids`: on the old connection, its request would be lost.
     """
 
-    def __init__(
-        self,
-        nodes: Sequence[str],
-        new_worker: Callable[[str], Worker],
-        pids: Mapping[str, int],
-        per_node: int = MAX_LANES,
-    ) -> None:
-        self.per_node, self._pids, self._new_worker = per_node, pids, new_worker
+    def __init__(self, nodes: Sequence[str], new_worker: Callable[[str], Worker], pids: Mapping[str, int]) -> None:
+        self._pids, self._new_worker = pids, new_worker
         self.start_s = 0.0
         """How long the last client program took to start. One that is not reused starts again after each failure."""
         self._idle: dict[str, list[Worker]] = {node: [] for node in nodes}
@@ -77,7 +71,7 @@ class Lanes:
         def take() -> bool:
             with self._lock:
                 is_next = min(queue, key=queue.__getitem__) is own
-                if is_next and len(self._busy[node]) < self.per_node and not own.is_cancelled:
+                if is_next and len(self._busy[node]) < MAX_LANES and not own.is_cancelled:
                     borrowed.append(idle.pop() if idle else self._new_worker(node))
                     self._busy[node].update(borrowed)
             return bool(borrowed)
