@@ -16,12 +16,13 @@ from functools import cached_property
 from capsize.analysis.coverage_point import CoveragePoint, point_of_count
 from capsize.seed import stream
 from capsize.suite.testbeds.library import BATCH_SIZE, LIBRARY_SHARE
+from capsize.suite.testbeds.scripts import promising
 from capsize.suite.testbeds.simulated import SimulatedCore
 from capsize.suite.trial import Trial, TrialResult
 
 GENERATION_SIZE = 32
 FIRST_TRIALS = 16
-"""How many trials of a generation come from the simulator's `first_trials`, until these are used up."""
+"""How many trials of a generation are `promising` runs of scripts, until these are used up."""
 
 
 def as_stored(trial: Trial) -> Trial:
@@ -64,7 +65,7 @@ class Search:
     @cached_property
     def _first_trials(self) -> Sequence[Trial]:
         assert self.simulator is not None
-        return tuple(self.simulator.first_trials())
+        return tuple(promising(self.simulator))
 
     def test_number(self, position: int) -> int | None:
         """Return the number of the test at a position of a hunt on real nodes; None if it is the library's turn."""

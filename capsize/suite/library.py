@@ -21,6 +21,7 @@ from capsize.suite.playing import failure_of
 from capsize.suite.result import TestResult
 from capsize.suite.test import Test
 from capsize.suite.testbeds.library import BATCH_SIZE, simulated_library
+from capsize.suite.testbeds.scripts import promising
 from capsize.suite.testbeds.simulated import SimulatedCore, close
 from capsize.suite.trial import Trial
 
@@ -88,5 +89,5 @@ class PlayLibrary:
 
 
 def _trials(testbed: SimulatedCore, seed: int) -> Iterator[Trial]:
-    yield from islice(testbed.first_trials(), SCRIPTED_RUNS)
+    yield from islice(promising(testbed), SCRIPTED_RUNS)
     yield from map(testbed.generate, range(seed, seed + RANDOM_RUNS))

@@ -15,8 +15,7 @@ from capsize.suite.trial import Trial
 class Table:
     """A simulator without runs."""
 
-    def first_trials(self):
-        return ()
+    nodes = 3  # with a chosen size, a hunt plays no scripts
 
     def generate(self, seed: int) -> Trial:
         rng = stream(seed, "table")

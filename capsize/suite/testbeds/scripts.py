@@ -1,36 +1,24 @@
 """The runs of scripts: each as it is, and then with each single fault at each decision (docs/reference/scripts.md)."""
 
 import os
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator
 from itertools import chain, islice, zip_longest
 from pathlib import Path
-from typing import Any, Protocol
+from typing import Any
 
 from capsize.history.store import read_given
 from capsize.nemesis.schedule import Schedule
-from capsize.simulator.drivers.core import About
-from capsize.simulator.run import Run
+from capsize.simulator.generator import words_for
 from capsize.simulator.scripts.parser import Script, named_script, own_scripts, parse
 from capsize.simulator.scripts.player import Scripted
 from capsize.simulator.scripts.single_faults import single_faults
+from capsize.suite.testbeds.simulated import SimulatedCore
 from capsize.suite.trial import ScriptTrial, Trial
 
 ALL = "all"
 """Stands for all scripts that come with capsize."""
 MAX_PROMISING = 48
 """A hunt begins with this many single faults of each script that marks lines: slow cores make 100 runs a minute."""
-
-
-class Simulation(Protocol):
-    """What this module needs of a simulated testbed."""
-
-    @property
-    def hello(self) -> About: ...
-
-    @property
-    def fixed(self) -> Mapping[str, Any]: ...
-
-    def run_unchecked(self, trial: Trial) -> Run: ...
 
 
 def load_scripts(names: str) -> list[Script]:
@@ -52,12 +40,12 @@ def names_file(names: str) -> bool:
     return is_file or bool(path.suffix) or len(path.parts) > 1
 
 
-def playable_scripts(testbed: Simulation, scripts: Iterable[Script]) -> list[Script]:
+def playable_scripts(testbed: SimulatedCore, scripts: Iterable[Script]) -> list[Script]:
     """Return the scripts without changes of members if the core knows none."""
     return [script for script in scripts if not script.changes_members or "members" in testbed.hello.requests]
 
 
-def plain_trials(testbed: Simulation, script: Script) -> list[ScriptTrial]:
+def plain_trials(testbed: SimulatedCore, script: Script) -> list[ScriptTrial]:
     """Return the runs of a script without a fault: with the last values of the core's settings, and with the first."""
     values = testbed.hello.settings.items()
     settings = [{name: some[index] for name, some in values} | dict(testbed.fixed) for index in (-1, 0)]
@@ -65,7 +53,7 @@ def plain_trials(testbed: Simulation, script: Script) -> list[ScriptTrial]:
     return [_trial(testbed, script, core, {}, seed) for seed, core in enumerate(different)]
 
 
-def trials_of(testbed: Simulation, script: Script, *, promising: bool = False) -> Iterator[ScriptTrial]:
+def trials_of(testbed: SimulatedCore, script: Script, *, promising: bool = False) -> Iterator[ScriptTrial]:
     """Yield all runs of a script, the most promising first; the seed of each is its index.
 
     `promising`: only those without a fault, or the first with one in a line that the script marks.
@@ -82,8 +70,13 @@ def trials_of(testbed: Simulation, script: Script, *, promising: bool = False) -
         yield _trial(testbed, script, trial.options["options"], fault, seed)
 
 
-def promising(testbed: Simulation) -> Iterator[ScriptTrial]:
-    """Yield all scripts as they are, and then their promising runs with a fault, in turn."""
+def promising(testbed: SimulatedCore) -> Iterator[ScriptTrial]:
+    """Yield all scripts as they are, and then their promising runs with a fault, in turn.
+
+    Yields nothing if the user chose faults or sizes.
+    """
+    if testbed.nodes is not None or testbed.operations is not None or testbed.words != words_for(testbed.hello):
+        return iter(())
     scripts = sorted(playable_scripts(testbed, own_scripts().values()), key=lambda script: not script.weak)
     return in_turn(trials_of(testbed, script, promising=True) for script in scripts)
 
@@ -93,14 +86,16 @@ def in_turn(scripts: Iterable[Iterable[ScriptTrial]]) -> Iterator[ScriptTrial]:
     return filter(None, chain.from_iterable(zip_longest(*scripts)))
 
 
-def played(testbed: Simulation, trial: Trial) -> Scripted:
+def played(testbed: SimulatedCore, trial: Trial) -> Scripted:
     """Simulate the trial of a script; return the finished run."""
     run = testbed.run_unchecked(trial)
     assert isinstance(run, Scripted)
     return run
 
 
-def _trial(testbed: Simulation, script: Script, core: dict[str, Any], faults: dict[int, int], seed: int) -> ScriptTrial:
+def _trial(
+    testbed: SimulatedCore, script: Script, core: dict[str, Any], faults: dict[int, int], seed: int
+) -> ScriptTrial:
     fresh = testbed.hello.fresh_numbers and script.changes_members
     sized = script.with_fresh_numbers() if fresh else script
     options: dict[str, Any] = {

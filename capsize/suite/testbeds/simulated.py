@@ -46,7 +46,6 @@ from capsize.suite.alarms import anomaly_names
 from capsize.suite.candidate import Candidate
 from capsize.suite.testbeds.diagnosed import Diagnosed
 from capsize.suite.testbeds.fingerprint import Fingerprint, fingerprint_of
-from capsize.suite.testbeds.scripts import promising
 from capsize.suite.testbeds.simulated_shrinker import Failing, SimulatedShrinker
 from capsize.suite.trial import TRIAL, Reason, ScriptTrial, Trial, TrialResult
 
@@ -171,11 +170,6 @@ class SimulatedCore:
             operations=self.operations,
         )
         return Trial(seed, options, schedule)
-
-    def first_trials(self) -> Iterator[Trial]:
-        """Yield the most promising runs of all scripts, unless the user chose faults or sizes."""
-        chosen = self.words != words_for(self.hello) or self.nodes is not None or self.operations is not None
-        return iter(()) if chosen else promising(self)
 
     def fixing(self, trial: Trial) -> Trial:
         """Return a trial with the settings of the core that the user fixed."""
