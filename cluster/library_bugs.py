@@ -12,7 +12,7 @@ LIBRARY_BUGS: Mapping[str, tuple[KnownBug, ...]] = {
     "github.com/hashicorp/raft": (
         KnownBug(
             "hashicorp-raft-no-leader-after-removal",
-            "in hashicorp/raft, a leader that has removed itself neither stands for election nor votes for others",
+            "a leader that has removed itself neither stands for election nor votes for others",
             "docs/findings/hashicorp-raft.md#no-leader-after-a-leader-has-removed-itself",
             ("majority-stalled", "did-not-recover"),
             faults=("remove-member",),
@@ -22,7 +22,7 @@ LIBRARY_BUGS: Mapping[str, tuple[KnownBug, ...]] = {
         ),
         KnownBug(
             "hashicorp-raft-full-while-overruled",
-            "in hashicorp/raft, a server takes no more entries if a write fails right after it has truncated its log",
+            "a server takes no more entries if a write fails right after it has truncated its log",
             "docs/findings/hashicorp-raft.md#after-a-full-disk-a-server-takes-no-entries",
             ("replica-left-behind", "node-stalled", "majority-stalled", "did-not-recover"),
             faults=("full-disk",),

@@ -8,6 +8,7 @@ import re
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 
+from capsize.checker.cluster.expectations import EXPECTATION_FAILED, is_expectation
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 
 DID_NOT_RECOVER = "did-not-recover"
@@ -30,7 +31,8 @@ def finding_name(anomaly: Anomaly) -> str:
 def names_of(*anomalies: Anomaly) -> tuple[str, ...]:
     """Return all names for these anomalies: their own, those of their findings, and those of the known bugs."""
     known_bugs = (anomaly.known_bug.name for anomaly in anomalies if anomaly.known_bug is not None)
-    own = (anomaly.name for anomaly in anomalies)
+    own = [anomaly.name for anomaly in anomalies]
+    own += [EXPECTATION_FAILED for anomaly in anomalies if is_expectation(anomaly)]
     return tuple(dict.fromkeys([*known_bugs, *map(finding_name, anomalies), *own]))
 
 

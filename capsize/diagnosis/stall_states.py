@@ -1,4 +1,4 @@
-"""Where the nodes stood during a stall, and since when the stalled ones had not moved, according to the polls."""
+"""Where the nodes stood at a stall or a failed expectation, and since when the stalled ones had not moved."""
 
 from collections.abc import Collection, Mapping
 from typing import Any, NamedTuple
@@ -83,11 +83,24 @@ def describe_states(timeline: Timeline, anomaly: Anomaly, members: Mapping[str, 
         if answer.time_ns >= start_ns:
             has_answered.add(answer.node)
     final = (JsonObject.of(line.value).child("answers") for line in timeline.lines(FINAL_MEMBERS))
-    named, stalled = JsonObject.of(members) or next(final, JsonObject()), stalled_nodes(anomaly)
+    return _lines(statuses, has_answered, JsonObject.of(members) or next(final, JsonObject()), stalled_nodes(anomaly))
+
+
+def describe_recorded_states(anomaly: Anomaly) -> list[str]:
+    """Return the same lines for the answers that a failed expectation has recorded; the wrong nodes first."""
+    details = JsonObject(anomaly.details)
+    statuses = {node: details.child("statuses").child(node) for node in details.child("statuses")}
+    has_answered = {node for node, status in statuses.items() if status}
+    return _lines(statuses, has_answered, details.child("members"), facts_of(anomaly).nodes) if has_answered else []
+
+
+def _lines(
+    statuses: Mapping[str, JsonObject], has_answered: Collection[str], named: JsonObject, first: Collection[str]
+) -> list[str]:
     lists = {node: _members(named.child(node)) for node in statuses if node in has_answered}
     common = next(iter(lists.values())) if len(set(lists.values())) == 1 else None
     alike: dict[str, dict[str, list[str]]] = {}
-    for node in sorted(statuses, key=lambda node: (node not in stalled, node)):
+    for node in sorted(statuses, key=lambda node: (node not in first, node)):
         state, role = "no status", ""
         if node in has_answered:
             state = ", ".join(filter(None, [_state(node, statuses[node]), None if common else lists[node]]))
@@ -123,6 +136,8 @@ def _updated(earlier: JsonObject, status: JsonObject) -> JsonObject:
 
 def _state(node: str, status: JsonObject) -> str:
     parts = [] if (term := status.whole("term")) is None else [f"term {term}"]
+    if vote := status.text("vote"):
+        parts.append(f"vote {vote}")
     if leader := status.text("leader") or (node if status.text("role") == "leader" else None):
         parts.append(f"leader {leader}")
     parts += [f"{word} {index}" for name, word in INDEXES.items() if (index := status.whole(name)) is not None]

@@ -1,7 +1,7 @@
 """Where and when an anomaly happened: the logs and the timeline of a page open there."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from capsize.diagnosis.kinds import CAUSE
 from capsize.history.json_object import JsonObject
@@ -18,6 +18,8 @@ class Focus:
     end_ns: int
     cause_ns: int | None = None
     """When its cause began."""
+    cause: str = "a node stops serving"
+    """What happened then."""
 
 
 def focus_of(anomaly: Anomaly, diagnosis: Sequence[Diagnosis] = ()) -> Focus | None:
@@ -38,4 +40,7 @@ def focus_of(anomaly: Anomaly, diagnosis: Sequence[Diagnosis] = ()) -> Focus | N
     cause_ns = cause.whole("from_ns")
     nodes = [wrong.text("node"), *facts.nodes, *cause.texts("nodes"), *(op.node for op in reversed(anomaly.operations))]
     nodes += [event.get("node") for event in anomaly.events]
-    return Focus(tuple(dict.fromkeys(str(node) for node in nodes if node)), min(times), at_ns, max(times), cause_ns)
+    focus = Focus(tuple(dict.fromkeys(str(node) for node in nodes if node)), min(times), at_ns, max(times), cause_ns)
+    if (fault_ns := details.whole("last_fault_ns")) is not None:  # since then, an expectation has only waited
+        return replace(focus, start_ns=fault_ns, cause_ns=fault_ns, cause="the last fault before the failure")
+    return focus

@@ -5,6 +5,7 @@ from dataclasses import dataclass, replace
 from enum import IntEnum, auto
 from typing import Any, Literal
 
+from capsize.checker.cluster.expectations import is_expectation
 from capsize.checker.liveness.majorities import ARRANGED_ELECTION
 from capsize.diagnosis.answering_node import LOST, POLL_DELAY_NS, AnsweringNodes, answered_ns
 from capsize.diagnosis.exposure import Exposure, exposure_ns
@@ -85,7 +86,7 @@ def rows_of(
 
     With an `exposure`, only restarts within it count, and those of other nodes, too.
     """
-    proof = [*more_proof, *_operation_rows(anomaly, traces), *_event_rows(anomaly, traces)]
+    proof = [*more_proof, *_operation_rows(anomaly, traces), *_event_rows(anomaly, traces), *_expectation_rows(anomaly)]
     if not proof:
         facts = facts_of(anomaly)
         at_ns = facts.time_ns or traces.history.last_ns
@@ -93,6 +94,8 @@ def rows_of(
     if not is_outage(anomaly):  # else the last role that a node showed may be long over
         proof = [replace(row, role=_role_of(row, traces)) for row in proof]
     start_ns, end_ns = min(map(_start_ns, proof)), max(row.time_ns for row in proof)
+    if is_expectation(anomaly):  # it rests on all that its scenario did
+        start_ns = JsonObject(anomaly.details).whole("since_ns") or 0
     suspects = suspects or wrong_nodes(proof)
     timeline = Timeline.of(traces.history)
     exposed = exposure_ns(traces.history, anomaly, AnsweringNodes(timeline)) if skips_in(timeline) else range(0)
@@ -159,6 +162,12 @@ def _operation_rows(anomaly: Anomaly, traces: Traces) -> Iterator[Row]:
             text = f"key {short_key(op.key)}: {text}"
         nodes = (str(node),) if node else ()
         yield Row(answered_ns(op), "operation", text, nodes, rank, operation=op, number=row_of(op, traces.history))
+
+
+def _expectation_rows(anomaly: Anomaly) -> Iterator[Row]:
+    if is_expectation(anomaly):
+        facts = facts_of(anomaly)
+        yield Row(facts.time_ns or 0, "event", JsonObject(anomaly.details).text("message"), facts.nodes, Rank.WRONG)
 
 
 def operation_text(op: Operation) -> str:

@@ -11,6 +11,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
+from capsize.checker.cluster.expectations import is_expectation
 from capsize.checker.liveness.stall import STALLS
 from capsize.diagnosis.answering_node import AnsweringNodes
 from capsize.diagnosis.catalog import meaning_of
@@ -26,7 +27,7 @@ from capsize.diagnosis.node_story import Story, describe_story
 from capsize.diagnosis.root_cause import first_sentence
 from capsize.diagnosis.root_cause.answers import SEEN, failed_assertion
 from capsize.diagnosis.root_cause.consequences import DISKS, STOPPED, is_symptom
-from capsize.diagnosis.stall_states import describe_states, is_stall, stalled_nodes
+from capsize.diagnosis.stall_states import describe_recorded_states, describe_states, is_stall, stalled_nodes
 from capsize.diagnosis.suspect_scenarios import with_time
 from capsize.history.cluster.by_group import focused
 from capsize.history.cluster.crash_points import crashes_of
@@ -90,7 +91,7 @@ class Summary:
     story: Story | None = None
     """The scenario, and what had happened to the nodes since the key was last right."""
     states: tuple[str, ...] = ()
-    """Where the nodes stood at the end of a stall."""
+    """Where the nodes stood at the end of a stall, or when an expectation failed."""
 
     @property
     def rows(self) -> tuple[Row, ...]:
@@ -202,6 +203,8 @@ def _with_node(summary: Summary, run: StoredRun, traces: Traces) -> Summary:
         progress = list(progress_rows(example, summary.history))
         summary = _with_rows(summary, traces, stalled_nodes(example) if progress else (), exposure, progress)
         return _with_further_rows(_with_crash(summary, exposure.own.start), story_rows(story))
+    if is_expectation(example):
+        summary = replace(summary, states=tuple(describe_recorded_states(example)))
     if not _is_answer(example):
         return _with_further_rows(_with_crash(_with_rows(summary, traces)), story_rows(story))
     node = answering.of_anomaly(example)
@@ -330,7 +333,7 @@ def _stopped(summary: Summary) -> JsonObject:
 
 
 def _logged(summary: Summary, run: StoredRun, folder: Path) -> tuple[Logged, ...]:
-    """Return what only the stalled or crashed nodes logged during the rows.
+    """Return what only the stalled or crashed nodes, or those of an expectation, logged during the rows.
 
     For other anomalies, return any node's panics, and the errors of the nodes that it names unless it is an answer.
     """
@@ -338,9 +341,12 @@ def _logged(summary: Summary, run: StoredRun, folder: Path) -> tuple[Logged, ...
     times_ns = [row.time_ns for row in summary.all_rows if row.rank <= Rank.LOSS_OF_STATE]
     if not (wrong := wrong_nodes(summary.all_rows)):
         times_ns = [0, summary.history.last_ns]
+    is_expected = example is not None and is_expectation(example)
+    if example is not None and is_expected:
+        times_ns = [JsonObject(example.details).whole("since_ns") or 0, facts_of(example).time_ns or 0]
     period = min(times_ns) - LOG_SLACK_NS, max(times_ns) + LOG_SLACK_NS
     every_node = {each.node for each in logs}
-    if example is not None and not is_outage(example):
+    if example is not None and not is_outage(example) and not is_expected:
         panics = [each for each in unusual_lines(logs, every_node, *period) if each.level == Level.CRASH]
         suspects = () if _is_answer(example) else facts_of(example).nodes
         own = unusual_lines(logs, suspects, 0, summary.history.last_ns + LOG_SLACK_NS) if suspects else []

@@ -35,6 +35,8 @@ def body_lines(summary: Summary, height: int) -> list[str]:
     title = _title(summary)
     # The line of the story has the scenario's event.
     summary = replace(summary, all_rows=tuple(row for row in summary.all_rows if row.kind != "scenario"))
+    if summary.known:  # its way out needs the room; the report has the states
+        summary = replace(summary, states=())
     conclusion = _conclusion(summary, height - len(title) - MIN_ROWS - 1 - len(_states(summary.states, 0)))
     room = height - len(title) - len(conclusion)
     needed = min(USUAL_ROWS, sum(row.rank <= Rank.LOSS_OF_STATE for row in summary.all_rows) + 1, len(summary.all_rows))
@@ -89,13 +91,17 @@ def _title(summary: Summary) -> list[str]:
 
 
 def _conclusion(summary: Summary, room: int) -> list[str]:
-    """Return caveat, story, crash point, possible cause, a known bug, and the other anomalies.
+    """Return caveat, a known bug, story, crash point, possible cause, and the other anomalies.
 
     A note that does not fit into `room` lines is left to the report.
     """
     notes: list[list[str]] = []
     if summary.caveat is not None:
         notes.append(wrapped("  caveat  ", summary.caveat))
+    for match in summary.known[:1]:
+        link = [f"          {match.link}"] if match.link else []
+        notes.append([*wrapped("  known   ", match.sentence), *link, *wrapped("  accept  ", match.option, 1)])
+        notes.append(wrapped("  way out ", match.way_out))
     if summary.story is not None:
         notes.append(wrapped(f"  {summary.story.label}  ", summary.story.sentence, 3))
     if summary.crash is not None:
@@ -105,10 +111,6 @@ def _conclusion(summary: Summary, room: int) -> list[str]:
             f" (the report has {count(summary.other_causes, 'more possible cause')})" if summary.other_causes else ""
         )
         notes.append(wrapped("  possible cause  ", summary.cause + others))
-    for match in summary.known[:1]:
-        link = [f"          {match.link}"] if match.link else []
-        notes.append([*wrapped("  known   ", match.sentence), *link, *wrapped("  accept  ", match.option, 1)])
-        notes.append(wrapped("  way out ", match.way_out))
     names = [f"{name} (no known bug)" if summary.known else name for name in summary.others]
     names += [f"the known bug {match.bug.name}" for match in summary.known[1:]]
     notes.append(wrapped("  also    ", ", ".join(names), 1))

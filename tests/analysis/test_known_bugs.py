@@ -2,6 +2,7 @@
 
 import json
 import re
+from collections import Counter
 from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
@@ -21,6 +22,7 @@ from capsize.cluster.loading.find import installed_systems, load
 from capsize.cluster.node import Node
 from capsize.config import RunConfig
 from capsize.diagnosis.catalog import meaning_of
+from capsize.diagnosis.known_bugs import Match
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.operation import Operation
 from capsize.history.store import write_json
@@ -29,7 +31,7 @@ from capsize.nemesis.faults import FAULTS
 from capsize.report.html.page import render
 from capsize.report.issue import write_issue
 from capsize.report.stored_run import StoredRun
-from capsize.report.summary import summarize
+from capsize.report.summary import Summary, summarize
 from capsize.report.summary_text import body_lines
 from capsize.report.text import problems
 from capsize.report.text import render as render_text
@@ -135,6 +137,13 @@ def test_the_match_and_its_link_are_shown_everywhere(tmp_path: Path) -> None:
     sentence = matched.removeprefix("known").strip().removesuffix(f" ({BUG.link})")
     assert mentions((tmp_path / "issue.md").read_text(), sentence, f"<{BUG.link}>")
     assert f'{sentence} (<a href="{BUG.link}"' in render(tmp_path)
+
+
+def test_a_full_screen_keeps_the_known_bug_with_its_option_and_its_way_out() -> None:
+    bug = BugReference(BUG.name, BUG.title, BUG.link, "read through the log")
+    summary = Summary("it stalled", known=(Match(bug, Counter(["majority-stalled"])),), states=("n1", "n2", "n3"))
+    screen = "\n".join(body_lines(replace(summary, cause="a long guess " * 12), 7))
+    assert all(words in screen for words in (BUG.title, "--ignore old-reads", "read through the log"))
 
 
 def test_a_page_links_only_to_the_web(tmp_path: Path) -> None:

@@ -156,6 +156,7 @@ def _focus(anomaly: ShownAnomaly) -> dict[str, Any] | None:
         "end": focus.end_ns / 1000,
         "nodes": nodes,
         "cause": cause,
+        "causeText": focus.cause,
     }
 
 

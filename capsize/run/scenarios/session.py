@@ -8,12 +8,12 @@ import statistics
 from collections.abc import Callable, Generator, Iterator, Sequence
 from concurrent.futures import Future
 from contextlib import ExitStack
-from dataclasses import replace
+from dataclasses import asdict, replace
 from functools import cached_property
 from random import Random
 from typing import Any
 
-from capsize.checker.cluster.expectations import EXPECTATION, IN_TIME
+from capsize.checker.cluster.expectations import EXPECTATION, EXPECTATION_FAILED, IN_TIME, NAMES
 from capsize.cluster.node import Node
 from capsize.cluster.system import System
 from capsize.errors import Refused, UsageError
@@ -28,6 +28,7 @@ from capsize.nemesis.trigger import Failpoint, RecordedPoint
 from capsize.run.clients.load import Load
 from capsize.run.clients.warm_up import start_programs
 from capsize.run.cluster_run import ClusterRun
+from capsize.run.evidence.members import ask_members
 from capsize.run.plan.fairness import name_in
 from capsize.run.plan.setup import Setup, Traits
 from capsize.run.scenarios import crash_points, races
@@ -54,6 +55,8 @@ DELAY_MS = 80.0
 ARMING_S = 0.05
 FAILS_WITHIN_S = 5.0
 MAX_ELECTIONS = 9
+STATE = ("role", "term", "vote", "leader", "base_index", "applied_index", "commit_index", "last_index")
+"""The fields of each node's status that a failed expectation records."""
 
 
 class ExpectationFailed(AssertionError):
@@ -426,20 +429,42 @@ class Session(ClusterControl):
         return RecordedClient(worker, self.sender, is_plain=self._within is not None)
 
     # -- the end of a scenario ---------------------------------------------------------------------------------------
-    def expect(self, condition: object, message: str, *, in_time: bool = False) -> None:
+    def expect(
+        self,
+        condition: object,
+        message: str,
+        *,
+        in_time: bool = False,
+        on: Nodes = (),
+        anomaly: str = EXPECTATION_FAILED,
+    ) -> None:
         """Make the run invalid, and end the scenario, unless `condition` is true. `message` says what is wrong.
 
         `in_time` says that it is false if a wait was in vain. A busy machine can cause that, as it can cause a stall.
+        `on` names the nodes that are wrong. The built-in scenarios give `anomaly` the name of a broken rule of Raft.
         """
         __tracebackhide__ = True
         if callable(condition):
             raise UsageError("expect got a function, which is always true; call it, or pass it to until first")
+        if anomaly not in NAMES:
+            raise UsageError(f"expect got the anomaly {anomaly!r}; expected one of {', '.join(NAMES)}")
+        nodes = list(self.names_of(on))
         if not condition:
             self.require(not self.waiter.is_cancelled, "the run ended first")  # that may be why it is false
             file, line = calling_line()
             value = {"file": file, "line": line, "message": str(message), "within": self._within}
-            self.run.recorder.nemesis(EXPECTATION, value | {IN_TIME: in_time})
+            value |= {IN_TIME: in_time, "anomaly": anomaly, "nodes": nodes}
+            self.run.recorder.nemesis(EXPECTATION, value | self._states())
             raise ExpectationFailed(f"{file}:{line}: {message}")
+
+    def _states(self) -> dict[str, Any]:
+        """Return the nodes' statuses and members, before the end of the scenario heals the faults."""
+        statuses = {
+            name: {} if status is None else {key: field for key, field in asdict(status).items() if key in STATE}
+            for name, status in self._poll(self.nodes).items()
+        }
+        is_main_group = self.group in (None, self.run.cluster.main_group)
+        return {"statuses": statuses, "members": ask_members(self.run.cluster) if is_main_group else {}}
 
     def reached(self, node: Nodes | None, event: str, **evidence: Any) -> None:
         """Record what has happened to a node, such as "installed a snapshot". A failure's first screen repeats it."""

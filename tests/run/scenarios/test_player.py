@@ -18,6 +18,8 @@ from capsize.history import load_history
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.verdict import Axis
 from capsize.nemesis.faults import find
+from capsize.report.stored_run import StoredRun
+from capsize.report.summary import summarize
 from capsize.run.clients.answer import Answer
 from capsize.run.experiments.every_node import each_voter_leads
 from capsize.run.plan.planner import CreatedCluster
@@ -277,6 +279,21 @@ def test_a_failed_expectation_is_an_anomaly_with_its_line(tmp_path):
     assert len(faults) == 1
     assert json.loads((finished.folder / "history.jsonl").read_text().partition("\n")[0])["version"] == 8
     expect_same_verdict(finished.folder)
+
+
+def test_the_screen_of_a_failed_expectation_has_the_faults_and_the_states_before_the_heal(tmp_path):
+    body = """
+        session.objects(2).fill()
+        session.nemesis.strike("kill", on="n3")
+        session.expect(False, "n2 does not lead", on="n2")
+    """
+    finished, _ = play(tmp_path, World(3), body)
+    summary = summarize(StoredRun.read(finished.folder), folder=finished.folder)
+    rows = [(row.kind, row.nodes, row.is_wrong) for row in summary.rows]
+    assert rows.index(("fault", ("n3",), False)) < rows.index(("event", ("n2",), True))
+    assert summary.states[0].startswith("n2 follower: term 1")
+    assert summary.states[1].startswith("n1 leader: term 1")
+    assert "n3: no status" in summary.states
 
 
 def test_a_skipped_fault_is_injected_by_no_scenario(tmp_path):

@@ -15,7 +15,7 @@ function readLogs() {
       ...(band.end < END ? [{ t: band.end, text: `end of ${band.text}`, event: 'fault' }] : [])]),
     ...raw.experiments.flatMap(([start, end, outcome]) => [{ t: start, text: 'liveness experiment: the faults are held', event: 'fault' }, { t: end, text: `end of the experiment: ${outcome}`, event: 'fault' }]),
     ...raw.anomalies.filter((anomaly) => anomaly.focus).map(({ name, key, focus }) => ({ t: focus.at, text: `✗ ${name}${key && ` on key ${brief(key)}`}`, event: 'wrong' })),
-    ...raw.anomalies.filter((anomaly) => anomaly.focus && logTime(anomaly) < anomaly.focus.at).map((anomaly) => ({ t: logTime(anomaly), text: '✗ a node stops serving', event: 'wrong' })),
+    ...raw.anomalies.filter((anomaly) => anomaly.focus && logTime(anomaly) < anomaly.focus.at).map((anomaly) => ({ t: logTime(anomaly), text: `✗ ${anomaly.focus.causeText}`, event: 'wrong' })),
   ].sort((a, b) => a.t - b.t);
   let next = 0;
   for (const [file, t, rough, level, text] of JSON.parse(document.getElementById('log-data').textContent)) {

@@ -8,6 +8,7 @@ import itertools
 from collections.abc import Generator
 from functools import partial
 
+from capsize.checker.cluster.expectations import OWN_VOTE_GIVEN_AWAY, TERM_FORGOTTEN, VOTE_FORGOTTEN
 from capsize.cluster.node import Node
 from capsize.cluster.system import NodeStatus
 from capsize.errors import Refused
@@ -97,6 +98,8 @@ def remembered_vote(session: Session) -> None:
         session.expect(
             term is None or not is_for_another or _vote_in(session, winner, term) != status.vote,
             f"{winner.name} leads term {term}, but its own vote in that term is for {status.vote}",
+            on=winner,
+            anomaly=OWN_VOTE_GIVEN_AWAY,
         )
         with session.cut(node):  # a leader would tell it the term
             down = session.nemesis.strike(crash, on=node)
@@ -136,12 +139,17 @@ def _expect_vote(session: Session, node: Node, term: int, vote: str | None) -> N
     has_stood = session.until(has_loaded)
     if (last := answers[-1]).term is not None and (has_stood or last.term > 0):
         session.expect(
-            last.term >= term, f"{node.name} voted in term {term}, but is in term {last.term} after a restart"
+            last.term >= term,
+            f"{node.name} voted in term {term}, but is in term {last.term} after a restart",
+            on=node,
+            anomaly=TERM_FORGOTTEN,
         )
     in_term = [each for each in answers if each.term == term][-2:]
     session.expect(
         len(in_term) < 2 or any(map(remembers, in_term)),
         f"{node.name} voted for {vote} in term {term}, but has forgotten that after a restart",
+        on=node,
+        anomaly=VOTE_FORGOTTEN,
     )
 
 

@@ -4,6 +4,7 @@ import contextlib
 from concurrent.futures import Future
 from typing import Any
 
+from capsize.checker.cluster.expectations import REMOVAL_LOST, VOTERS_DIFFER
 from capsize.cluster.node import Node
 from capsize.errors import Refused
 from capsize.run.scenarios.manual_nemesis import NotLanded
@@ -77,9 +78,8 @@ def _compare_members(session: Session, node: Node, witness: Node, when: str) -> 
     own, others = (", ".join(names) for names in lists)
     with contextlib.suppress(NotLanded, Refused):  # with the wrong voters, it might refuse the members that return
         session.lead(witness)
-    session.expect(
-        False, f"{when}, {node.name} names the voters {own}, but {witness.name} names {others}", in_time=True
-    )
+    message = f"{when}, {node.name} names the voters {own}, but {witness.name} names {others}"
+    session.expect(False, message, in_time=True, on=node, anomaly=VOTERS_DIFFER)
 
 
 def learner(session: Session) -> None:
@@ -293,7 +293,7 @@ def _expect_promise(session: Session, removal: Future[Any], node: Node, *, via: 
     if not session.until(lambda: any(map(is_removed, witnesses)), LIST_S):
         session.require(named, "no node named the members")
         message = f"{via.name} confirmed the removal of {node.name}, but the other nodes still name it as a voter"
-        session.expect(False, message, in_time=True)
+        session.expect(False, message, in_time=True, on=via, anomaly=REMOVAL_LOST)
 
 
 def _ask_to_remove(session: Session, node: Node, *, leader: Node) -> bool:
