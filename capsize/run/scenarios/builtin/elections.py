@@ -74,6 +74,9 @@ def remembered_vote(session: Session) -> None:
     """
     objects, election_s = session.objects(3).fill(), session.election_s()
     node = session.follower()
+    heir = session.sides(node).behind[0]
+    if session.subject is None and _has_voted_for_another(session, node) and not _has_voted_for_another(session, heir):
+        node = heir  # the winner should have an older vote that it must not keep
     behind, away = session.sides(node)
     crash = "power-loss" if session.can("power-loss") else "kill"
 
@@ -111,6 +114,10 @@ def remembered_vote(session: Session) -> None:
             if term is not None:
                 _expect_vote(session, node, term, vote)
     session.examine(node, objects)
+
+
+def _has_voted_for_another(session: Session, node: Node) -> bool:
+    return session.status(node).vote not in (None, node.name)
 
 
 def _vote_in(session: Session, node: Node, term: int | None) -> str | None:
