@@ -1,21 +1,49 @@
 """Passes capsize's requests to one Brook node, with a thread for each connection. It never retries."""
 
-import http.client
 import json
 import os
+import socket
 import sys
 import threading
 from collections import defaultdict
 from concurrent.futures import ThreadPoolExecutor
 
+HOST, _, PORT = sys.argv[1].rpartition(":")
 TIMEOUT_S = float(os.environ.get("CAPSIZE_TIMEOUT_S", "5"))
 STATUS_FIELDS = ("role", "term", "commit_index", "applied_index")
 printing = threading.Lock()
 
 
+class Connection:
+    """HTTP/1.0 on a kept socket. `http.client` would take most of this program's CPU time."""
+
+    sock = replies = timeout = None
+
+    def connect(self):
+        self.sock = socket.create_connection((HOST, int(PORT)), self.timeout)
+        self.replies = self.sock.makefile("rb")
+
+    def close(self):
+        if self.sock is not None:
+            self.replies.close()
+            self.sock.close()
+        self.sock = None
+
+
 def call(conn, method, path, body=None):
-    conn.request(method, path, json.dumps(body).encode() if body else None)
-    return json.loads(conn.getresponse().read())
+    content = json.dumps(body) if body else ""
+    head = f"{method} {path} HTTP/1.0\r\nConnection: keep-alive\r\nContent-Length: {len(content)}\r\n\r\n"
+    conn.sock.sendall((head + content).encode())
+    length = None
+    while (line := conn.replies.readline()) != b"\r\n":
+        if not line:
+            raise ConnectionResetError("the node closed the connection")
+        if line.startswith(b"Content-Length:"):
+            length = int(line.split()[1])
+    reply = conn.replies.read(length)
+    if length is None:  # a long reply ends with its connection
+        conn.close()
+    return json.loads(reply)
 
 
 def perform(conn, f, key, value):
@@ -58,7 +86,7 @@ def serve(conn, request):
 
 
 def main():
-    connections = defaultdict(lambda: (ThreadPoolExecutor(1), http.client.HTTPConnection(sys.argv[1])))
+    connections = defaultdict(lambda: (ThreadPoolExecutor(1), Connection()))
     for request in map(json.loads, sys.stdin):
         thread, conn = connections[request.get("connection", 0)]
         thread.submit(serve, conn, request)
