@@ -18,6 +18,7 @@ from capsize.checker.cluster.trouble import trouble_between
 from capsize.checker.liveness.limits import Limits, ns
 from capsize.history.cluster import rollbacks
 from capsize.history.cluster.active_faults import ActiveFault, faults_between
+from capsize.history.cluster.fault_table import STEP
 from capsize.history.cluster.roster import END_NS
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import OK, History
@@ -77,7 +78,7 @@ def _lasting(
     by_key: dict[Value, list[Operation]] = defaultdict(list)
     for op in operations:
         by_key[op.key].append(op)
-    faults = timeline.landed()
+    faults = _faults(timeline)
     for of_key in by_key.values():
         for query in dict.fromkeys((op.f, op.value) for op in of_key if op.f in reads and _reply(op) is not None):
             asked = [op for op in of_key if (op.f, op.value) == query]
@@ -92,6 +93,11 @@ def _lasting(
                     why = f"No node did better for {lasted} without a fault, so the data is damaged, lost or refused."
                     yield _anomaly(first, understood, why)
                     break
+
+
+def _faults(timeline: Timeline) -> list[ActiveFault]:
+    """Return the faults without the scenarios and steps around them."""
+    return [fault for fault in timeline.landed() if fault.facts is not STEP]
 
 
 def _stretches(asked: Sequence[Operation], faults: Sequence[ActiveFault]) -> list[tuple[Operation, Operation]]:
@@ -113,7 +119,7 @@ def _is_stall(start_ns: int, end_ns: int, operations: Sequence[Operation], timel
     limits = Limits.of(timeline)
     if end_ns - start_ns < SHARE_OF_LIMIT * ns(limits.node_s) or trouble_between(timeline, start_ns, end_ns):
         return False
-    healed_ns = max((fault.end_ns or 0 for fault in faults_between(timeline.landed(), 0, start_ns)), default=0)
+    healed_ns = max((fault.end_ns or 0 for fault in faults_between(_faults(timeline), 0, start_ns)), default=0)
     has_served = any(op.outcome == "ok" and healed_ns <= op.call_ns <= end_ns for op in operations)
     return has_served or end_ns - start_ns >= SHARE_OF_LIMIT * ns(limits.cluster_s)
 

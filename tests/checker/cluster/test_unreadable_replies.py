@@ -47,6 +47,13 @@ def test_a_later_write_or_fault_excuses_nothing():
     assert is_garbage(story.call(43, "delete").fault(44, 45))
 
 
+def test_the_scenario_that_asks_is_no_fault():
+    story = unknown(restarted(), "200 x7", 6, 40)
+    for line in story.fault(0, 50, "restart").lines[-5:]:
+        line["value"]["step"] = "scenario"
+    assert is_garbage(story)
+
+
 def test_without_any_service_the_replies_must_last_as_long_as_a_stall():
     def story():
         return Story().call(1, "write", value=7).call(2, "read", result=7).fault(3, 4).line(0, "liveness", **UNDECLARED)

@@ -72,7 +72,8 @@ def test_a_program_that_does_not_declare_it_gets_one_client_at_a_time(tmp_path):
 def test_a_server_that_returns_garbage_after_a_restart_is_invalid(garbage, tmp_path):
     verdict, _ = play(tmp_path, garbage=garbage)
     assert verdict.valid is False
-    assert "unreadable-reply" in {anomaly.name for anomaly in verdict.anomalies}
+    assert {anomaly.name for anomaly in verdict.anomalies} == {"unreadable-reply"}
+    assert len({anomaly.key for anomaly in verdict.anomalies}) > 1  # also the keys that the scenario writes again
 
 
 @pytest.mark.parametrize("is_concurrent", [True, False])
