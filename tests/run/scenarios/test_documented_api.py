@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from capsize import testing
+from capsize.checker.cluster import expectations
 from capsize.run.scenarios.crash_points import ArmedFault
 from capsize.run.scenarios.node_watch import NodeWatch
 
@@ -15,7 +16,7 @@ FOLDER = ROOT / "capsize" / "run" / "scenarios"
 FILES = [file for name in ("builtin", "generated") for file in sorted((FOLDER / name).glob("[!_]*.py"))]
 PAGE = (ROOT / "docs" / "reference" / "session.md").read_text(encoding="utf-8")
 DOCUMENTED = {name for code in re.findall(r"`(.+?)`", PAGE) for name in re.findall(r"\w+", code)}
-IMPORTABLE = {*testing.__all__, "Node", "NodeStatus", "Refused", "NodeWatch"}
+IMPORTABLE = {*testing.__all__, "Node", "NodeStatus", "Refused", "NodeWatch", *filter(str.isupper, vars(expectations))}
 OF_PARTS = ("capsize.run.scenarios.builtin", "capsize.run.scenarios.generated", "capsize.nemesis.parts")
 
 
