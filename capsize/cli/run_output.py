@@ -1,14 +1,16 @@
 """What `capsize run` prints: its progress, each new kind of failure as it comes, and its verdict."""
 
 import json
+import os
+import sys
 from collections.abc import Sequence
 from dataclasses import asdict, replace
 from typing import TYPE_CHECKING, Any
 
-from capsize.cli.progress import Progress
+from capsize.cli.progress import Progress, can_redraw
 from capsize.history.suite_record import Result, ResultRow
 from capsize.report.client_text import client_lines
-from capsize.report.suite_text import suite_lines
+from capsize.report.suite_text import suite_lines, unselected_lines
 from capsize.report.text import note_lines, render
 from capsize.text.formatting import terminal_line
 from capsize.text.paths import relative
@@ -33,6 +35,8 @@ class RunOutput(Progress):
         self._last_line: str | None = None
         self._shown: set[str | None] = set()
         """The kinds of failures that have had their screen."""
+        self._has_listed_tests = not quiet and not can_redraw() and _is_one_stream()
+        """Whether the progress has a line for each test, right above the verdict."""
 
     def test_failed(self, row: ResultRow, test: Finished) -> None:
         if not self._as_json and row.anomaly not in self._shown:
@@ -45,13 +49,21 @@ class RunOutput(Progress):
         if self._as_json:
             self.answer(json.dumps(as_data(run) | {"command": self._command}))
         else:
-            text, _, self._last_line = as_text(run).rpartition("\n")
+            text, _, self._last_line = as_text(run, lists_passed=not self._has_listed_tests).rpartition("\n")
             self.answer(text)
 
     def print_last_line(self) -> None:
         """Print the line that `finished` has held back."""
         if self._last_line:
             self.answer(self._last_line)
+
+
+def _is_one_stream() -> bool:
+    """Return whether stdout and stderr go to the same terminal, pipe or file."""
+    try:
+        return os.path.sameopenfile(sys.stdout.fileno(), sys.stderr.fileno())
+    except AttributeError, OSError, ValueError:  # a stream is closed, or is no file
+        return False
 
 
 def _screen(test: Finished, notes: Sequence[str], repeat: str | None = None, next_step: str | None = None) -> str:
@@ -70,7 +82,7 @@ def _screen(test: Finished, notes: Sequence[str], repeat: str | None = None, nex
     )
 
 
-def as_text(run: FinishedRun) -> str:
+def as_text(run: FinishedRun, *, lists_passed: bool = True) -> str:
     """Return the text for stdout: the list of tests, or all about the only one."""
     from capsize.report.stored_run import StoredRun
     from capsize.suite.next_step import retest_of_earlier_failure
@@ -83,8 +95,9 @@ def as_text(run: FinishedRun) -> str:
         notes += [line for text in row.other_tries for line in note_lines(text)]
         if record.exit_code == 0 and retest_of_earlier_failure(run.config, run.folder) is not None:
             notes += note_lines("this seed gave INVALID before with the same faults, and one valid run can be luck")
+        notes += unselected_lines(record)
         return _screen(replace(run.decides, verdict=run.verdict), notes, record.repeat, record.next)
-    lines = suite_lines(record, run.folder.parents[1])
+    lines = suite_lines(record, run.folder.parents[1], lists_passed=lists_passed)
     if record.valid is not False:
         lines += client_lines(run.decides.verdict, StoredRun.read(run.folder).facts)
     lines += note_lines(NO_CONFIRMATION) if record.exit_code == 1 else []

@@ -88,6 +88,10 @@ class SuiteRecord:
     """The command to run next."""
     config: Mapping[str, Any] = field(default_factory=dict[str, Any])
     """The settings that the user gave, for --last-failed."""
+    unselected: int = 0
+    """How many further tests the run would have without -k, --shard and --last-failed."""
+    play_all: str | None = None
+    """The command that plays those, too."""
 
     @property
     def counts(self) -> dict[Result, int]:

@@ -29,6 +29,8 @@ def totals(record: SuiteRecord) -> str:
     played = sum(row.result not in (Result.SKIPPED, Result.LEFT) for row in record.tests)
     if record.valid is True and 2 * played < len(record.tests):
         tests = f"only {played} of {tests}"
+    if record.unselected:
+        parts.append(f"{record.unselected} others not selected" if record.unselected > 1 else "1 other not selected")
     return f"{tests}: {', '.join(parts)}"
 
 
@@ -59,14 +61,19 @@ def row_lines(row: ResultRow, max_lines: int | None = None) -> list[str]:
     return wrapped(label, remark, max_lines, indent=" " * (NAME_WIDTH + 20)) or [label.rstrip()]
 
 
-def suite_lines(record: SuiteRecord, root: Path) -> list[str]:
-    """Return the verdict of a run with its tests. `root` is its store."""
+def suite_lines(record: SuiteRecord, root: Path, *, lists_passed: bool = True) -> list[str]:
+    """Return the verdict of a run with its tests. `root` is its store.
+
+    Without `lists_passed`, a test that passed at its first try gets no line.
+    """
     lines = [headline(record), *(line for reason in record.because for line in wrapped("  because ", reason))]
     lines += wrapped("  checked ", record.checked)
     unplayed: dict[tuple[Result, str], list[str]] = {}
     for row in record.tests:
         if row.result in (Result.SKIPPED, Result.LEFT):
             unplayed.setdefault((row.result, visible(row.reason or "", MAX_REASON)), []).append(row.name)
+        elif row.result == Result.PASSED and not lists_passed and not row.other_tries:
+            continue
         elif len(record.tests) <= MAX_LISTED or row.result in (Result.FAILED, Result.IGNORED, Result.UNKNOWN):
             lines += row_lines(row)
             lines += [line for text in row.other_tries for line in wrapped(" " * 10, visible(text, MAX_REASON))]
@@ -80,7 +87,14 @@ def suite_lines(record: SuiteRecord, root: Path) -> list[str]:
     for row in record.tests:
         if row.result == Result.UNKNOWN and row.folder is not None:
             lines.append(terminal_line(f"  unknown {relative(root / row.folder / store.REPORT)}"))
-    return [*lines, *(line for note in record.notes for line in note_lines(note))]
+    return [*lines, *(line for note in record.notes for line in note_lines(note)), *unselected_lines(record)]
+
+
+def unselected_lines(record: SuiteRecord) -> list[str]:
+    """Return the note that a run without a failure has played only some tests, with the command that plays all."""
+    if record.play_all is None or record.exit_code != 0:
+        return []
+    return note_lines(f"not selected: {count(record.unselected, 'test')}; this command plays all", [record.play_all])
 
 
 def notes_of(verdicts: Sequence[Verdict], timed: Sequence[Verdict]) -> tuple[str, ...]:

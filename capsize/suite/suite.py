@@ -82,6 +82,8 @@ class Suite:
         self.number = number
         """Its number among the runs of its campaign."""
         self.is_single = len(selected) == 1 and tests == selected and for_s is None
+        every_test = listing.tests() if selection.patterns or selection.failed else selected
+        unselected = len({test.name for test in every_test} - {test.name for test in tests})
         self.record = SuiteRecord(
             name=f"{started:%Y%m%dT%H%M%S.%f}"[:-3] + f"Z-s{self.config.seed}" + (f"-{number}" if number else ""),
             system=self.config.system,
@@ -93,6 +95,8 @@ class Suite:
             campaign=campaign,
             options=dict(self.config.options),
             config=self.config.to_json(),
+            unselected=unselected,
+            play_all=self.command(self.config) if unselected else None,
         )
         self.entries = {test.name: Entry(test, _unplayed(test)) for test in tests}
         self.order: list[str] = []

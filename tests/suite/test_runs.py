@@ -1,8 +1,10 @@
 """Whole runs and campaigns through the command line, with scripted tests in place of clusters."""
 
+import itertools
 import json
 import shlex
 import signal
+import sys
 from xml.etree import ElementTree
 
 import pytest
@@ -12,6 +14,7 @@ from capsize.cli import invoke
 from capsize.cluster.loading.find import load
 from capsize.errors import NotReady, Refused, StoreError
 from capsize.nemesis.scenario import SCENARIOS
+from capsize.report.html.page import render
 from capsize.run.interrupts import EndedEarly
 
 THREE = "--faults restart,lost-tail,second-term"
@@ -66,6 +69,32 @@ def test_a_failure_hides_no_other_and_equal_ones_share_a_screen(capsize, monkeyp
     assert "repeat: capsize run " in (tmp_path / "junit.xml").read_text()
     assert (tmp_path / lines[-1].split()[-1]) == (tmp_path / "store/latest").resolve()
     assert lines[-1].endswith("-restart")
+
+
+def test_a_run_of_selected_tests_counts_the_others_and_has_the_command_for_all(capsize, monkeypatch):
+    ScriptedTests(monkeypatch)
+    _, lines = capsize(f"run {THREE} -k restart -k lost-tail")
+    assert "2 passed, 1 other not selected" in lines[0]
+    (command,) = (after for line, after in itertools.pairwise(lines) if "plays all" in line)
+    _, lines = capsize(command.strip().removeprefix("capsize "))
+    assert "3 tests: 3 passed ·" in lines[0]
+
+
+def test_a_passed_test_has_one_line_where_the_progress_and_the_verdict_meet(capsize, monkeypatch):
+    ScriptedTests(monkeypatch)
+    monkeypatch.setattr("sys.stderr", sys.stdout)
+    for words in ("", "--quiet"):
+        _, lines = capsize(f"run {THREE} {words}")
+        assert sum(line.split()[:2] == ["passed", "lost-tail"] for line in lines) == 1
+
+
+def test_the_report_of_a_missed_test_claims_neither_valid_nor_faults(capsize, monkeypatch, tmp_path):
+    ScriptedTests(monkeypatch, {"restart": ["missed"]})
+    capsize(f"run {THREE}")
+    missed, passed = (render(next(tmp_path.glob(f"store/*/*-{name}"))) for name in ("restart", "lost-tail"))
+    assert ("<h1>missed</h1>" in missed, "<h1>valid</h1>" in passed) == (True, True)
+    assert "it was too quick" in missed
+    assert "and faults landed" not in missed
 
 
 def test_a_run_whose_tests_are_mostly_missed_is_unknown(capsize, monkeypatch):

@@ -83,7 +83,7 @@ LONGEST_ISSUE = 200_000
 AXES = {
     "safety": "All answers are consistent, and no checked invariant of Raft was violated",
     "liveness": "A working majority served, and in the end the system answered in time",
-    "coverage": "Operations succeeded and faults landed",
+    "coverage": "Enough operations succeeded",
     "harness": "capsize itself worked",
 }
 
@@ -167,6 +167,7 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
         shown(anomaly.because[0]) if anomaly.because and "wrong" in anomaly.details else None
         for anomaly in order[:MAX_EXPLAINED]
     ]
+    heading = heading_of(run, summary, history, faults, shown)
     style = joined_sources(STYLES)
     script = f"(() => {{\n'use strict';\n{joined_sources(SCRIPTS)}\n}})();"
     page = partial(
@@ -175,9 +176,9 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
         script=Markup(script),
         script_hash=base64.b64encode(hashlib.sha256(script.encode()).digest()).decode(),
         data=Markup(embedded(data | {"scenarios": scenario_spans(run, history)})),
-        title=visible(f"{run.word or 'unknown'} · {workload} · {folder.name}", 200),
+        title=visible(f"{heading.word} · {workload} · {folder.name}", 200),
         folder=folder.name,
-        heading=heading_of(run, summary, history, faults, shown),
+        heading=heading,
         summary=summary,
         known_bugs=matches(order),
         diagnosis=[(visible(label, 80), shown(text)) for label, text in clues if text],

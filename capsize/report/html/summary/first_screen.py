@@ -3,8 +3,10 @@
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 
+from capsize.analysis.scenario_results import Outcome
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
+from capsize.report.checklist import checklist
 from capsize.report.html.imported import length_text
 from capsize.report.html.timeline.faults import RECORDED, FaultRow
 from capsize.report.stored_run import StoredRun
@@ -20,6 +22,8 @@ HEADLINES = {
     "unknown": "There is not enough evidence to say valid or invalid",
     "": "This run has not been checked yet",
 }
+
+UNTESTED = "The scenario did not reach its state, so its rule was not tested"
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,6 +47,10 @@ def heading_of(
     commands = [summary.next_step] if summary else []
     if summary is None and not run.facts.text("suite"):  # else the page of its run has the next step
         commands = [each.text("command") for each in _untested(run).children("commands")]
+    rows = checklist(run.verdict)
+    if run.word == "valid" and rows and all(row.result.outcome == Outcome.MISSED for row in rows):
+        why = [("Why", row.remark) for row in rows if row.remark]
+        return Heading(rows[0].word, _facts(run, history, faults), UNTESTED, [*why, *lines], [])
     return Heading(run.word or "unknown", _facts(run, history, faults), headline, lines, [*filter(None, commands)])
 
 
