@@ -151,17 +151,15 @@ class _Swaps:
         names, omitted = self.log.names, self.log.omitted
         advice = open_word(None, "true", "false", *(["nothing"] if self._has_values else []))
         is_answer = "previous" in names and names["previous"] == names.get("result")
+        field = f"--field {blank('applied', 'previous')}={blank('NAME')}"
         if self._has_flags and not is_answer:
             if self.by_found:
-                advice += (
-                    f", or if another field has the answers, --field {blank('applied', 'previous')}={blank('NAME')}"
-                )
+                advice += f", or if another field has the answers, {field}"
             raise NoAnswer(f"this cas has no answer, but others have one; say what it means: {advice}", cas)
         if self._has_values or self._has_flags:
             self._doubtful.append(cas)
             return self._by_previous(cas)
         if self.log.is_table and not (cas.previous is None and cas.old is None):
-            field = f"--field applied={blank('NAME')}"
             unread = {part_of(name) for name in omitted.fields if "." in name}
             if "outcome" not in names or unread & {None, "found", "applied", "result"}:
                 raise NoAnswer(f"cas answered None; expected true or false: {field}, or {advice}", cas)
