@@ -324,7 +324,7 @@ def test_a_built_in_scenario_may_inject_only_what_its_row_declares_or_the_adapte
     )
     faults = Timeline.of(load_history(finished.folder / "history.jsonl")).faults.values()
     assert {each.name for each in faults if each.step is None} == {"pause-process"}
-    assert next(iter(faults)).skipped == "default_faults has no fault like kill"
+    assert next(iter(faults)).skipped == "kill: default_faults has no fault like kill"
 
 
 def test_a_target_that_a_users_scenario_ignores_is_refused(tmp_path):
