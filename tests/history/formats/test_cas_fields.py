@@ -240,7 +240,11 @@ def wrong_verdicts(seed: int, shape: Shape, path: Path) -> Iterator[str]:
 
 @pytest.mark.parametrize(
     ("seed", "count"),
-    [(0, 12), pytest.param(1, 250, marks=pytest.mark.slow), pytest.param(6, 1500, marks=pytest.mark.long)],
+    [
+        (0, 12),
+        pytest.param(1, 250, marks=pytest.mark.slow),
+        *(pytest.param(seed, 250, marks=pytest.mark.long) for seed in (2, 3)),
+    ],
 )
 def test_each_log_gets_its_verdict_or_advice_that_leads_to_it(seed, count, tmp_path):
     dice = random.Random(seed)
