@@ -145,7 +145,7 @@ $(VENV)/.runtime: $(VENV)/.made pyproject.toml constraints.txt
 	@echo "installing capsize and what it needs into $(VENV); once, about a minute"
 	@$(PIP) install --no-compile --editable .
 	@# Python keeps the bytecode of what it imports, so the first check and the first run start as fast as all others.
-	@$(BIN)/python -c 'import capsize.cli.commands.check, capsize.run.runner, capsize.report.html.page, docker'
+	@$(BIN)/python -c 'import capsize.cli.commands.check, capsize.test.runner, capsize.report.html.page, docker'
 	@echo 'installed: $(BIN)/capsize; to type only capsize: export PATH="$(CURDIR)/$(BIN):$$PATH"'
 	@touch $@
 

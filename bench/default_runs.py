@@ -8,8 +8,8 @@ from pathlib import Path
 from typing import Any
 
 from capsize.config import DEFAULT, DEFAULT_RUNS, RunConfig
-from capsize.run.origin.provenance import commit
-from capsize.suite.campaign import matrix
+from capsize.run.campaign import matrix
+from capsize.test.origin.provenance import commit
 
 SEEDS = (1, 2, 3)
 RUN_TIMEOUT_S = 1200

@@ -27,7 +27,7 @@ from planted_cores import plant
 from planted_servers import HERE
 
 from capsize.cli.scaffold.driver import TEMPLATES
-from capsize.run.origin.provenance import commit
+from capsize.test.origin.provenance import commit
 
 FIX = "the fix"
 BATCH, MAX_SEEDS = 8, 400

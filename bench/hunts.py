@@ -27,7 +27,7 @@ from typing import Any
 from other_load import OtherLoad, add_row
 from own_server import NO_BUG, NOT_FOUND, PLANTED, SERVERS, Figures, default_runs, planted_bugs
 
-from capsize.run.origin.provenance import commit
+from capsize.test.origin.provenance import commit
 
 END_S = 900.0
 """How long a hunt may take beyond its time limit."""

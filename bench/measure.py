@@ -394,7 +394,7 @@ def commands(folder: Path, python: str) -> int:
 # -- simulator -----------------------------------------------------------------------------------------------------
 def simulated(seed: int) -> tuple[bool, float]:
     """Simulate and check one run of five nodes and 300 operations; return whether it was valid, and its CPU seconds."""
-    from capsize.suite.testbeds.simulated import simulated_testbed
+    from capsize.run.testbeds.simulated import simulated_testbed
 
     began, testbed = time.process_time(), simulated_testbed("raft", nodes=5, operations=300)
     outcome = testbed.execute(testbed.generate(seed))
@@ -418,11 +418,11 @@ def simulator(_: Path, *, runs: int = 200) -> int:
 def core(command: str, *, runs: int = 12) -> int:
     """Print how many runs a minute one core simulates and checks: 5 nodes, 100 requests a second, faults."""
     from capsize.gc_pause import uncollected
+    from capsize.run.testbeds.simulated import SimulatedCore, open_core
+    from capsize.run.trial import Trial
     from capsize.simulator.batch import SideBySide
     from capsize.simulator.checks.checkers import check_simulation
     from capsize.simulator.generator import words_for
-    from capsize.suite.testbeds.simulated import SimulatedCore, open_core
-    from capsize.suite.trial import Trial
 
     side = SideBySide(lambda: open_core(command))
     testbed = SimulatedCore(command, side.core.about, words_for(side.core.about), side.core.about.kinds, nodes=5)
@@ -457,7 +457,7 @@ DRIVER_SOURCE = "import capsize.cluster.systems as systems; print(systems.__path
 SIMULATE_EVENTS = """
 import json, sys, time
 import psutil
-from capsize.suite.testbeds.simulated import simulated_testbed
+from capsize.run.testbeds.simulated import simulated_testbed
 
 def used_s():
     return time.process_time(), sum(sum(child.cpu_times()[:2]) for child in psutil.Process().children())

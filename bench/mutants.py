@@ -26,7 +26,7 @@ from capsize.nemesis.rules import RULES, Caught
 from capsize.nemesis.scenario import SCENARIOS
 from capsize.raft.mutants import Mutant, catalogue
 from capsize.raft.runtime.recovery import Recovery
-from capsize.suite.test import AGED, RANDOM
+from capsize.run.test import AGED, RANDOM
 
 RUN = RunConfig(seed=1, backend="local")
 NAMES = "from capsize.raft.mutants import catalogue; print(*(mutant.name for mutant in catalogue()))"

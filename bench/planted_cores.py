@@ -47,8 +47,8 @@ from rediscoveries import ROOT
 
 from capsize.errors import CapsizeError
 from capsize.hunt.search import Search
-from capsize.suite.testbeds.simulated import SimulatedCore, close, simulated_testbed
-from capsize.suite.trial import TrialResult
+from capsize.run.testbeds.simulated import SimulatedCore, close, simulated_testbed
+from capsize.run.trial import TrialResult
 
 FIGURES = ROOT / "bench" / "figures" / "planted_cores.jsonl"
 MEASURED_CODE = ("capsize", "checker", "cluster", "nemesis", "examples/cores", "bench/planted/cores", ":!*.md")

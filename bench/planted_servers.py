@@ -42,7 +42,7 @@ from capsize.cluster.fetch.cache import once
 from capsize.cluster.fetch.toolchains import GO_ENVIRONMENT, build_go, go_command
 from capsize.config import DEFAULT_RUNS, RunConfig
 from capsize.errors import AdapterError
-from capsize.suite.campaign import matrix
+from capsize.run.campaign import matrix
 
 HERE = ROOT / "bench" / "planted"
 FIGURES = HERE / "figures"

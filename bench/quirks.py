@@ -25,8 +25,8 @@ from other_load import OtherLoad, add_row
 from capsize.checker.liveness.stall import STALLS
 from capsize.history.verdict import validity_name
 from capsize.raft import quirks
-from capsize.run.origin.provenance import commit
-from capsize.suite.testbeds.simulated import simulated_testbed
+from capsize.run.testbeds.simulated import simulated_testbed
+from capsize.test.origin.provenance import commit
 
 FIGURES = Path(__file__).resolve().parent / "figures" / "quirks.jsonl"
 SIMULATED, REAL = "simulated", "real"

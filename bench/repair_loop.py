@@ -23,7 +23,7 @@ from typing import Any
 from other_load import add_row, on_idle_machine
 from own_server import NO_BUG, SERVERS, WITH_CLASS, default_runs, planted_bugs
 
-from capsize.run.origin.provenance import commit
+from capsize.test.origin.provenance import commit
 
 SHRINK_LIMITS = "--for", "5m", "--workers", "1"
 REPLAY_LIMITS = "--for", "3m", "--workers", "1"

@@ -22,7 +22,7 @@ from sound_systems import SYSTEMS
 
 from capsize.machine import Machine
 from capsize.nemesis.scenario import SCENARIOS
-from capsize.run.origin.provenance import commit
+from capsize.test.origin.provenance import commit
 
 LIMIT_S = 1200
 

@@ -13,8 +13,8 @@ from typing import Any
 
 from capsize.hunt.session import Hunt
 from capsize.hunt.supply import Limits, run_hunt
-from capsize.suite.testbeds.simulated import simulated_testbed
-from capsize.suite.trial import TrialResult
+from capsize.run.testbeds.simulated import simulated_testbed
+from capsize.run.trial import TrialResult
 
 RUN_S = (0.2, 1.2)
 """How long a stand-in takes for a trial: on average as long as the reference Raft."""

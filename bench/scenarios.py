@@ -20,8 +20,8 @@ from other_load import add_row, on_idle_machine
 from own_server import default_runs
 
 from capsize.config import RunConfig
-from capsize.run.origin.provenance import commit
-from capsize.run.runner import run
+from capsize.test.origin.provenance import commit
+from capsize.test.runner import run
 from capsize.testing import ClusterUnderTest, NotLanded
 
 PLANTED = {

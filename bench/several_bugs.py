@@ -18,7 +18,7 @@ from default_runs import run_command
 from other_load import add_row, on_idle_machine
 from own_server import SERVERS, WITH_CLASS, default_runs, planted_bugs
 
-from capsize.run.origin.provenance import commit
+from capsize.test.origin.provenance import commit
 
 BUGS = 6
 

@@ -1,7 +1,7 @@
 """The parts of generated scenarios: their values, what each needs, and which combinations are fair.
 
 A generated scenario takes a node away, lets the others go on, brings it back, and makes the cluster depend on it. Its
-name has one value of each part: `leader/paused/commands/few/plain/votes`. `capsize/run/scenarios/generated/` has one
+name has one value of each part: `leader/paused/commands/few/plain/votes`. `capsize/test/scenarios/generated/` has one
 function for each value.
 """
 

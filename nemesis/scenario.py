@@ -1,4 +1,4 @@
-"""Scenarios as steps of a schedule: their names, and what they need. `capsize/run/scenarios/` has their functions.
+"""Scenarios as steps of a schedule: their names, and what they need. `capsize/test/scenarios/` has their functions.
 
 A run plays the scenarios of its schedule one after the other, before all other steps. A scenario harms nothing itself:
 the faults that it injects are recorded like any others, with its number as `within`.

@@ -32,8 +32,8 @@ def test_every_path_on_the_page_exists() -> None:
 
 
 def test_a_file_of_another_folder_does_not_count() -> None:
-    paths = resolve("- **A run**, `run/`: `runner.py`,\n  `config.py`")
-    assert paths == {PACKAGE / "run": True, PACKAGE / "run/runner.py": True, PACKAGE / "run/config.py": False}
+    paths = resolve("- **A test**, `test/`: `runner.py`,\n  `config.py`")
+    assert paths == {PACKAGE / "test": True, PACKAGE / "test/runner.py": True, PACKAGE / "test/config.py": False}
 
 
 def test_the_page_leads_to_every_package_of_the_first_two_levels() -> None:

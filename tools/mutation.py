@@ -35,18 +35,18 @@ from libcst.metadata import MetadataWrapper, PositionProvider
 from mutmut.mutation.mutators import mutation_operators
 
 CHECKER_TESTS = ("tests/checker/cluster", "tests/checker/liveness", "tests/checker/test_verdicts_page.py")
-GROUP_RULES = ("cluster/groups.py", "nemesis/group_choice.py", "capsize/run/clients/group_load.py")
+GROUP_RULES = ("cluster/groups.py", "nemesis/group_choice.py", "capsize/test/clients/group_load.py")
 """Those of a running cluster; the recorded groups are in capsize/history/cluster."""
 GROUP_TESTS = (
     "tests/cluster/test_groups.py",
-    "tests/run/clients/test_group_load.py",
-    "tests/run/liveness/test_group_probes.py",
+    "tests/test/clients/test_group_load.py",
+    "tests/test/liveness/test_group_probes.py",
     "tests/nemesis/test_group_choice.py",
 )
 REPLAY_RULES = [f"capsize/finding/{name}.py" for name in ("confirmation", "rate", "replay_memory", "suspicion")]
 SPEC_RULES = ("checker/spec", "checker/linearizability/confirmation.py")
 SPEC_TESTS = ("tests/checker/spec", "tests/checker/timers", "tests/workloads/test_spec_workload.py")
-DUTY_RULES = [f"capsize/run/liveness/{name}.py" for name in ("change_kinds", "duties", "probe_choice")]
+DUTY_RULES = [f"capsize/test/liveness/{name}.py" for name in ("change_kinds", "duties", "probe_choice")]
 TESTS = {
     "checker/liveness": CHECKER_TESTS[1:],
     "checker/cluster": (*CHECKER_TESTS, "tests/analysis/test_observations.py"),
@@ -55,9 +55,9 @@ TESTS = {
     **dict.fromkeys(GROUP_RULES, GROUP_TESTS),
     **dict.fromkeys(REPLAY_RULES, ("tests/finding",)),
     **dict.fromkeys(SPEC_RULES, SPEC_TESTS),
-    "checker/timers": ("tests/checker/timers", "tests/run/timers", "tests/analysis/test_timed_history.py"),
-    **dict.fromkeys(("checker/survival", "capsize/run/survival"), ("tests/run/survival", "tests/checker/survival")),
-    **dict.fromkeys(DUTY_RULES, ("tests/run/liveness/test_duties.py", "tests/run/liveness/test_probe_requests.py")),
+    "checker/timers": ("tests/checker/timers", "tests/test/timers", "tests/analysis/test_timed_history.py"),
+    **dict.fromkeys(("checker/survival", "capsize/test/survival"), ("tests/test/survival", "tests/checker/survival")),
+    **dict.fromkeys(DUTY_RULES, ("tests/test/liveness/test_duties.py", "tests/test/liveness/test_probe_requests.py")),
 }
 """What is mutated -> the tests that must notice it."""
 RANDOM_TESTS = (
@@ -65,7 +65,7 @@ RANDOM_TESTS = (
     "tests/checker/spec/test_generated.py",
     "tests/checker/timers/test_against_brute_force.py",
 )
-SLOW_TESTS = ("tests/run/survival/test_virtual_runs.py", "tests/run/survival/test_scripted_runs.py")
+SLOW_TESTS = ("tests/test/survival/test_virtual_runs.py", "tests/test/survival/test_scripted_runs.py")
 """The only slow tests that run: whole experiments in virtual time."""
 MUTATIONS = ("name", "keyword", "operator", "operator.unary", "if_expression")
 MIN_SCORE = 0.9

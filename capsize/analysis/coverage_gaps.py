@@ -1,7 +1,7 @@
 """What a run did not test although its system and backend allow it: the last note under a valid verdict.
 
-At its start, a run lists in run.json what it could test (`run/plan/possible_faults.py`). This module leaves out what
-did happen, and adds the states that the run did not reach (`run/plan/rare_states.py`).
+At its start, a run lists in run.json what it could test (`test/plan/possible_faults.py`). This module leaves out what
+did happen, and adds the states that the run did not reach (`test/plan/rare_states.py`).
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence

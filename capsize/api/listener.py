@@ -6,9 +6,9 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from capsize.history.suite_record import ResultRow
-    from capsize.run.output.progress_listener import RunProgress
-    from capsize.run.runner import Finished
-    from capsize.suite.conclusion import FinishedRun
+    from capsize.run.conclusion import FinishedRun
+    from capsize.test.output.progress_listener import RunProgress
+    from capsize.test.runner import Finished
 
 
 class Listener:
@@ -51,7 +51,7 @@ def called_by(listener: Listener) -> Generator[None]:
     import signal
 
     from capsize.cluster.fetch.command_scope import one_command
-    from capsize.run.interrupts import ENDING_SIGNALS, watching
+    from capsize.test.interrupts import ENDING_SIGNALS, watching
 
     logger, handler = logging.getLogger("capsize"), logging.NullHandler()
     logger.addHandler(handler)

@@ -192,7 +192,7 @@ def node_count(system: str) -> int | None:
 
 
 def parse_faults(text: str) -> tuple[str, ...]:
-    """Return the names in a comma-separated list of faults; () for "none". `plan_run` refuses unknown names."""
+    """Return the names in a comma-separated list of faults; () for "none". `plan_test` refuses unknown names."""
     from capsize.config import DEFAULT_RUNS
     from capsize.nemesis.faults import fault_names
 

@@ -13,9 +13,9 @@ from capsize.history.suite_record import Result, SuiteRecord
 from capsize.report import ci_result
 from capsize.report.ci_cases import case_of_run
 from capsize.report.suite_text import row_lines
-from capsize.run.output.progress_listener import RunProgress
-from capsize.suite.conclusion import FinishedRun, row_of
-from capsize.suite.suite import Entry, Suite
+from capsize.run.conclusion import FinishedRun, row_of
+from capsize.run.supply import Entry, Suite
+from capsize.test.output.progress_listener import RunProgress
 from capsize.text.progress_lines import ResultLine
 
 

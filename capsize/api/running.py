@@ -17,7 +17,7 @@ from capsize.config import RunConfig
 from capsize.errors import UsageError
 
 if TYPE_CHECKING:
-    from capsize.suite.selection import Selection
+    from capsize.run.selection import Selection
 
 
 @isolated
@@ -39,7 +39,7 @@ def run(
 
     `at_least` is `--for`, in seconds.
     """
-    from capsize.suite.selection import Selection
+    from capsize.run.selection import Selection
 
     listener = listener or Listener()
     with called_by(listener):
@@ -78,14 +78,14 @@ def run_once(
 ) -> Run:
     """Run `config`, and write the files for CI under `title`. Raises CapsizeError if no test could start."""
     from capsize.api.run_delivery import RunDelivery
-    from capsize.run.interrupts import EndedEarly
-    from capsize.suite.last_failed import after_failures
-    from capsize.suite.playing import PlayTest
-    from capsize.suite.preparation import Preparation
-    from capsize.suite.runs import Runs
-    from capsize.suite.selection import Selection
-    from capsize.suite.suite import Suite
-    from capsize.suite.workers import open_workers
+    from capsize.run.last_failed import after_failures
+    from capsize.run.playing import PlayTest
+    from capsize.run.preparation import Preparation
+    from capsize.run.runs import Runs
+    from capsize.run.selection import Selection
+    from capsize.run.supply import Suite
+    from capsize.run.workers import open_workers
+    from capsize.test.interrupts import EndedEarly
 
     config, selection = replace(config, ignores_anomalies=bool(ignore)), selection or Selection()
     with RunDelivery(listener, title=title, junit=junit, summary=summary) as delivery:

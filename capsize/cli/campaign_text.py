@@ -10,8 +10,8 @@ from capsize.cli.run_output import as_text
 from capsize.history.suite_record import Result
 from capsize.report.suite_text import totals, verdict_word
 from capsize.report.text import first_line, note_lines
-from capsize.suite.campaign import RunOutcome
-from capsize.suite.family_table import FamilyRow
+from capsize.run.campaign import RunOutcome
+from capsize.run.family_table import FamilyRow
 from capsize.text.formatting import count, terminal_line
 from capsize.text.paths import relative
 

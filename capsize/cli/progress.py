@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Self
 
 from capsize.api.listener import Listener
 from capsize.cli.streams import adapters_print_to_stderr
-from capsize.run.output.progress_listener import Phase, RunProgress
+from capsize.test.output.progress_listener import Phase, RunProgress
 from capsize.text.formatting import terminal_line
 from capsize.text.progress_lines import ResultLine, SharedLine, WarningLine
 

@@ -17,8 +17,8 @@ from capsize.text.paths import relative
 from capsize.text.wrapping import wrapped
 
 if TYPE_CHECKING:
-    from capsize.run.runner import Finished
-    from capsize.suite.conclusion import FinishedRun
+    from capsize.run.conclusion import FinishedRun
+    from capsize.test.runner import Finished
 
 NO_CONFIRMATION = "--last-failed plays the failed tests again, but only `replay` of a shrunk failure confirms a fix"
 
@@ -85,7 +85,7 @@ def _screen(test: Finished, notes: Sequence[str], repeat: str | None = None, nex
 def as_text(run: FinishedRun, *, lists_passed: bool = True) -> str:
     """Return the text for stdout: the list of tests, or all about the only one."""
     from capsize.report.stored_run import StoredRun
-    from capsize.suite.next_step import retest_of_earlier_failure
+    from capsize.run.next_step import retest_of_earlier_failure
 
     record = run.record
     if run.is_single:

@@ -7,7 +7,7 @@ from capsize.cluster.backends.backend import Backend
 from capsize.cluster.system import OPTIONAL, System, why_without
 from capsize.errors import Declined
 from capsize.nemesis.faults import FAULTS
-from capsize.run.plan.facts import refusals
+from capsize.test.plan.facts import refusals
 
 LEVELS = {"traces": "L3 event traces", "dump_log": "L2 dumped logs", "status": "L1 polled state"}
 """Optional hook -> the level of evidence that it gives; the highest level first."""

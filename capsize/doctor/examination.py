@@ -31,10 +31,10 @@ from capsize.doctor.server_failures import crash, with_crash_first
 from capsize.doctor.session import FIXED_KEY, DoctorSession, Settings
 from capsize.doctor.workload_session import WorkloadSession
 from capsize.errors import CapsizeError, Declined, in_words
-from capsize.run.evidence.removal import collect_logs_for_error, remove_cluster
-from capsize.run.interrupts import EndedEarly, Interrupted, Interruption, interruptible
-from capsize.run.monitors.machine_watch import raise_file_limit
-from capsize.run.plan.facts import refused_while_running
+from capsize.test.evidence.removal import collect_logs_for_error, remove_cluster
+from capsize.test.interrupts import EndedEarly, Interrupted, Interruption, interruptible
+from capsize.test.monitors.machine_watch import raise_file_limit
+from capsize.test.plan.facts import refused_while_running
 from capsize.text.formatting import count
 from capsize.workloads import Workload
 

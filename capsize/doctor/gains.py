@@ -5,8 +5,8 @@ from collections.abc import Collection, Iterable, Mapping
 from capsize.cluster.loading.declarative import DescribedSystem
 from capsize.cluster.system import NodeStatus, System
 from capsize.nemesis.scenario import SCENARIOS
-from capsize.run.liveness.write_probes import declares_election_time
-from capsize.run.plan.missing_hooks import can_add, missing_hooks, quoted
+from capsize.test.liveness.write_probes import declares_election_time
+from capsize.test.plan.missing_hooks import can_add, missing_hooks, quoted
 from capsize.text.formatting import count
 
 STATUS_FIELDS = {

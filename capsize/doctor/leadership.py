@@ -16,7 +16,7 @@ from capsize.doctor.check_result import CheckResult, bad, good, note
 from capsize.doctor.coverage import why_missing
 from capsize.doctor.session import TRIES, DoctorSession
 from capsize.errors import AdapterError, Declined
-from capsize.run.scenarios.control import NoLeader
+from capsize.test.scenarios.control import NoLeader
 
 STALL_S = 0.08
 """Every election takes longer than this; a normal write is faster."""

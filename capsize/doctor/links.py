@@ -11,8 +11,8 @@ from capsize.doctor.check_result import CheckResult, bad, good, note
 from capsize.doctor.leadership import ELECTION_S, named_leader
 from capsize.doctor.session import DoctorSession
 from capsize.errors import AdapterError, Declined, Refused
-from capsize.run.clients.answer import Answer
-from capsize.run.scenarios.manual_nemesis import InjectedFault, NotLanded
+from capsize.test.clients.answer import Answer
+from capsize.test.scenarios.manual_nemesis import InjectedFault, NotLanded
 
 CHECK = "links"
 MISSED_WITHIN_S = 5.0

@@ -10,8 +10,8 @@ from capsize.doctor.check_result import CheckResult, bad, good, note, skipped
 from capsize.doctor.session import STRUCTURES, TRIES, DoctorSession, tried
 from capsize.errors import AdapterError, Declined, DefiniteError, in_words
 from capsize.history.operation import Invocation, Value
-from capsize.run.clients.answer import Answer
-from capsize.run.clients.interception import InterceptedNode, Mode
+from capsize.test.clients.answer import Answer
+from capsize.test.clients.interception import InterceptedNode, Mode
 
 CLIENT_TIMEOUT_S = 1.0
 """The timeout of clients whose answers are withheld."""

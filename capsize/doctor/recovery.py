@@ -53,7 +53,7 @@ def _inject(session: DoctorSession, fault: Fault) -> list[Mapping[str, Any]]:
         session.until(lambda: injected.is_decided, RECOVERS_WITHIN_S, "a recovery")
     injected.waiter.cancel()
     session.require(injected.ends(RECOVERS_WITHIN_S), f"the recovery did not end within {RECOVERS_WITHIN_S:g} s")
-    with session.run.recorder.live.timeline() as timeline:
+    with session.test.recorder.live.timeline() as timeline:
         *_, recorded = timeline.faults.values()
         return [line.value for line in recorded.lines]
 

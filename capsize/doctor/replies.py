@@ -20,8 +20,8 @@ from capsize.doctor.workload_session import WorkloadSession
 from capsize.errors import AdapterError, Declined
 from capsize.history.operation import Invocation
 from capsize.history.unknown_replies import MAX_CODES, UnknownReply, may_be_answer, patterns_of
-from capsize.run.clients.answer import Answer
-from capsize.run.clients.interception import InterceptedNode
+from capsize.test.clients.answer import Answer
+from capsize.test.clients.interception import InterceptedNode
 
 CHECK = "replies"
 MAX_REQUESTS, SAMPLE_S = 200, 5.0

@@ -23,8 +23,8 @@ from capsize.history.json_object import JsonObject
 from capsize.history.operation import Invocation, Operation, freeze, thaw
 from capsize.history.unknown_replies import unknown_reply
 from capsize.history.verdict import Anomaly, Verdict
-from capsize.run.clients.answer import Answer
-from capsize.run.clients.worker import Worker, close_clients
+from capsize.test.clients.answer import Answer
+from capsize.test.clients.worker import Worker, close_clients
 from capsize.text.formatting import count
 from capsize.workloads import Workload
 from capsize.workloads.framework.spec_workload import SpecWorkload

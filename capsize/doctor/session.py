@@ -18,12 +18,12 @@ from capsize.config import RunConfig
 from capsize.doctor.examined_cluster import LONGER_READ, ExaminedCluster
 from capsize.errors import AdapterError, Declined, in_words
 from capsize.history.operation import Invocation, Reply, Value
-from capsize.run.clients.answer import Answer
-from capsize.run.clients.worker import Worker
-from capsize.run.cluster_run import ClusterRun
-from capsize.run.output.record import RunRecord
-from capsize.run.plan.planner import CreatedCluster, plan_without_faults
-from capsize.run.scenarios.session import Session
+from capsize.test.clients.answer import Answer
+from capsize.test.clients.worker import Worker
+from capsize.test.output.record import TestRecord
+from capsize.test.plan.planner import CreatedCluster, plan_without_faults
+from capsize.test.running import RunningTest
+from capsize.test.scenarios.session import Session
 from capsize.workloads import Workload
 from capsize.workloads.framework import loading
 
@@ -90,10 +90,10 @@ class DoctorSession(Session):
         settings, workload = self.settings, self._fit(system)
         config = RunConfig(seed=0, system=system.name, nodes=settings.nodes, timeout_s=settings.timeout_s)
         plan = plan_without_faults(config, system, workload)
-        record = RunRecord(plan, settings.store)
+        record = TestRecord(plan, settings.store)
         record.nodes_folder = settings.logs or record.nodes_folder
         self.cluster = ExaminedCluster(system, backend, tuple(nodes))
-        super().__init__(ClusterRun(plan, record))
+        super().__init__(RunningTest(plan, record))
 
     def _fit(self, system: System) -> Workload:
         """Give the system the clients that are examined, and return their workload."""
@@ -111,15 +111,15 @@ class DoctorSession(Session):
     def open(self) -> None:
         """Install and start all nodes, and wait until one accepts a write. Raises CapsizeError."""
         self.is_gone = True
-        self.run.open(lambda plan, label: CreatedCluster(self.cluster, self.cluster.backend.name))
-        self.run.poller.stop()  # no checker reads what they record, and their requests would disturb the checks
-        self.run.voters.stop()
+        self.test.open(lambda plan, label: CreatedCluster(self.cluster, self.cluster.backend.name))
+        self.test.poller.stop()  # no checker reads what they record, and their requests would disturb the checks
+        self.test.voters.stop()
         self.connect()
         self.is_gone = False
 
     def close(self) -> None:
         """Heal all faults, and disconnect. Safe at any time."""
-        self.run.close()
+        self.test.close()
 
     @contextmanager
     def checking(self) -> Generator[None]:
@@ -127,7 +127,7 @@ class DoctorSession(Session):
         answers = self.cluster.at_once(self.adapter.forgets).values()
         self.why_forgets = next((why for why in answers if isinstance(why, str) and why), "")
         self.group = None
-        with self.playing(None, self.run.nemesis.next_number(), self.run.waiter):
+        with self.playing(None, self.test.nemesis.next_number(), self.test.waiter):
             yield
 
     def restart_all(self) -> None:

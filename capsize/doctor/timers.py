@@ -7,8 +7,8 @@ from capsize.checker.spec.timers import WATCH
 from capsize.doctor.check_result import CheckResult, good, note
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import Invocation, Value
-from capsize.run.scenarios.session import Session
-from capsize.run.timers.objects import patience_s
+from capsize.test.scenarios.session import Session
+from capsize.test.timers.objects import patience_s
 from capsize.text.formatting import count
 from capsize.workloads.framework.spec_workload import SpecWorkload
 

@@ -7,8 +7,8 @@ from capsize.finding.file import Finding
 from capsize.finding.reproducer import RealReproducer
 from capsize.nemesis.faults import FAULTS
 from capsize.nemesis.scenario import built_in_scenario
-from capsize.run.plan.facts import facts_of
-from capsize.run.plan.why_not import why_not
+from capsize.test.plan.facts import facts_of
+from capsize.test.plan.why_not import why_not
 from capsize.version import __version__
 
 FAULT_OF_STEP = {"hold": "slow-disk:fsync"}

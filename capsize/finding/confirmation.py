@@ -16,7 +16,7 @@ from capsize.finding.reproducer import RealReproducer
 from capsize.history.cluster.crash_points import KnownPoints
 from capsize.history.verdict import Validity
 from capsize.nemesis.schedule import Schedule
-from capsize.suite.candidate import is_scenario
+from capsize.run.candidate import is_scenario
 from capsize.text.formatting import count
 from capsize.version import __version__
 

@@ -17,7 +17,7 @@ from capsize.history import store
 from capsize.history.json_object import JsonObject
 from capsize.history.records import read_fields, write_fields
 from capsize.history.versions import VERSIONS, check_version
-from capsize.suite.candidate import is_scenario
+from capsize.run.candidate import is_scenario
 
 FILE = "finding.json"
 MARK = "finding"

@@ -9,9 +9,9 @@ from capsize.finding.file import Finding
 from capsize.finding.fresh_seeds import run_fresh_seeds
 from capsize.finding.outcome import observe_trial
 from capsize.finding.reproducer import SimulatedReproducer
-from capsize.suite.testbeds.simulated import SimulatedCore
-from capsize.suite.trial import TrialResult
-from capsize.suite.workers import InProcess
+from capsize.run.testbeds.simulated import SimulatedCore
+from capsize.run.trial import TrialResult
+from capsize.run.workers import InProcess
 
 
 def check_fix(finding: Finding, testbed: SimulatedCore, spare_seeds: int, deadline_s: float) -> TrialResult | bool:

@@ -12,13 +12,13 @@ from itertools import count, islice
 from capsize.finding.outcome import are_related
 from capsize.finding.rate import MAX_TRIES, Tally
 from capsize.finding.reproducer import SimulatedReproducer
+from capsize.run.in_order import in_groups
+from capsize.run.testbeds.scripts import played
+from capsize.run.testbeds.simulated import SimulatedCore
+from capsize.run.trial import ScriptTrial, Trial, TrialResult
+from capsize.run.workers import Workers
 from capsize.seed import stream
 from capsize.simulator.scripts.single_faults import single_faults
-from capsize.suite.in_order import in_groups
-from capsize.suite.testbeds.scripts import played
-from capsize.suite.testbeds.simulated import SimulatedCore
-from capsize.suite.trial import ScriptTrial, Trial, TrialResult
-from capsize.suite.workers import Workers
 
 GROUP_SIZE = 8
 """This many runs share a driver."""

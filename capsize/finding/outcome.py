@@ -32,8 +32,8 @@ from capsize.history.records import Record
 from capsize.history.verdict import Anomaly, Axis, Verdict, facts_of
 from capsize.nemesis.schedule import Schedule
 from capsize.report.stored_run import StoredRun
-from capsize.suite.result import TestResult
-from capsize.suite.trial import TrialResult
+from capsize.run.result import TestResult
+from capsize.run.trial import TrialResult
 from capsize.trace.clocks.origin import recorded_origin_ns
 
 CHOOSING_A_LEADER = ("lead", "transfer-leader", "partition", "pause-process")

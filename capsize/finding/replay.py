@@ -21,12 +21,12 @@ from capsize.finding.time_limit import time_limit
 from capsize.history import store
 from capsize.history.cluster.crash_points import KnownPoints
 from capsize.history.cluster.stored_timeline import read_timeline
-from capsize.run.interrupts import EndedEarly, Interruption
-from capsize.suite.in_order import in_order
-from capsize.suite.playing import PlayTest
-from capsize.suite.testbeds.simulated import close_drivers
-from capsize.suite.trial import TrialResult
-from capsize.suite.workers import Workers
+from capsize.run.in_order import in_order
+from capsize.run.playing import PlayTest
+from capsize.run.testbeds.simulated import close_drivers
+from capsize.run.trial import TrialResult
+from capsize.run.workers import Workers
+from capsize.test.interrupts import EndedEarly, Interruption
 from capsize.text.formatting import count
 from capsize.text.progress_lines import warning
 

@@ -13,7 +13,7 @@ from capsize.history import store
 from capsize.history.verdict import Axis, Finding, Verdict, validity_name
 from capsize.report.ci_result import Result
 from capsize.report.stored_run import StoredRun
-from capsize.run.origin.fingerprint import covers_no_file
+from capsize.test.origin.fingerprint import covers_no_file
 from capsize.text.formatting import count, terminal_line
 
 

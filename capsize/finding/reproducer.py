@@ -15,15 +15,15 @@ from capsize.config import GIVEN, MAELSTROM, RunConfig, check_between
 from capsize.credentials import THEN, is_stored_as
 from capsize.history.versions import check_version
 from capsize.nemesis.schedule import DAY_S, Schedule, parse
-from capsize.run.plan.setup import Setup
-from capsize.run.plan.upgrade import option_value
+from capsize.run.candidate import Candidate
+from capsize.run.test import Test
+from capsize.run.testbeds.library import simulated_library
+from capsize.run.testbeds.simulated import SimulatedCore, simulated_testbed
+from capsize.run.trial import TRIAL, Trial
+from capsize.run.workers import Workers, open_workers
 from capsize.simulator.drivers.reference import WORD
-from capsize.suite.candidate import Candidate
-from capsize.suite.test import Test
-from capsize.suite.testbeds.library import simulated_library
-from capsize.suite.testbeds.simulated import SimulatedCore, simulated_testbed
-from capsize.suite.trial import TRIAL, Trial
-from capsize.suite.workers import Workers, open_workers
+from capsize.test.plan.setup import Setup
+from capsize.test.plan.upgrade import option_value
 
 STATED = (
     *("system", "options", "workload", "skip_operations", "nodes", "concurrency", "rate"),

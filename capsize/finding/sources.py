@@ -31,9 +31,9 @@ from capsize.history.migrations.runs import LIBRARY
 from capsize.history.migrations.scenario_names import migrate_config
 from capsize.nemesis.schedule import Schedule, parse
 from capsize.report.stored_run import FINDING, StoredRun
-from capsize.run.origin.program_files import is_finding
-from capsize.suite.alarms import anomaly_names
-from capsize.suite.trial import TRIAL, Trial, read_trial
+from capsize.run.alarms import anomaly_names
+from capsize.run.trial import TRIAL, Trial, read_trial
+from capsize.test.origin.program_files import is_finding
 
 LIBRARY_PREFIX = f"{LIBRARY}-"
 

@@ -7,7 +7,7 @@ from capsize.finding.file import Finding
 from capsize.finding.rate import Tally
 from capsize.finding.reproducer import RealReproducer
 from capsize.nemesis.scenario import built_in_scenario
-from capsize.suite.milder_faults import with_length
+from capsize.run.milder_faults import with_length
 from capsize.text.formatting import count
 
 

@@ -4,8 +4,8 @@ import threading
 from collections.abc import Generator
 from contextlib import contextmanager
 
-from capsize.run.interrupts import Interruption, innermost, interruptible
-from capsize.suite.workers import Workers
+from capsize.run.workers import Workers
+from capsize.test.interrupts import Interruption, innermost, interruptible
 
 TIME_LIMIT = "the time limit"
 CLEAN_UP_S = 5.0

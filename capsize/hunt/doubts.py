@@ -1,6 +1,6 @@
 """The failures of a hunt that a busy machine or a neighbouring cluster may have caused. They are played again, alone.
 
-The rules are those of a run (`suite/retries.py`). But a hunt need not finish any test, so it repeats only failures.
+The rules are those of a run (`run/retries.py`). But a hunt need not finish any test, so it repeats only failures.
 """
 
 from collections import deque
@@ -9,10 +9,10 @@ from dataclasses import dataclass
 
 from capsize.checker.liveness import progress
 from capsize.history.suite_record import Result
-from capsize.suite.alarms import any_succeeded
-from capsize.suite.result import TestResult
-from capsize.suite.retries import Confirmed, EndedTry, confirmed_by, further_try, result_of, shared_resources
-from capsize.suite.suite import Try
+from capsize.run.alarms import any_succeeded
+from capsize.run.result import TestResult
+from capsize.run.retries import Confirmed, EndedTry, confirmed_by, further_try, result_of, shared_resources
+from capsize.run.supply import Try
 
 
 @dataclass(slots=True, eq=False)

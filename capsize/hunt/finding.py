@@ -22,7 +22,7 @@ from capsize.finding.sources import read_finding
 from capsize.history import store
 from capsize.history.records import Record, read_fields, write_fields
 from capsize.report.stored_run import StoredRun
-from capsize.suite.trial import TRIAL
+from capsize.run.trial import TRIAL
 from capsize.text.formatting import count, visible
 from capsize.text.markdown import inline
 

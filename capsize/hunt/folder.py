@@ -27,7 +27,7 @@ from capsize.history import store
 from capsize.hunt.finding import HuntFinding
 from capsize.hunt.state import VERSION, HuntState
 from capsize.masking import masked
-from capsize.suite.playing import SCHEDULES
+from capsize.run.playing import SCHEDULES
 
 HUNT = "hunt.json"
 GENERATION = "generation.jsonl"

@@ -7,7 +7,7 @@ and so shows which faults and settings it takes.
 from dataclasses import replace
 
 from capsize.analysis.simulation.health import NEVER
-from capsize.suite.trial import TrialResult
+from capsize.run.trial import TrialResult
 
 MIN_RUNS = 5
 """A finding needs this many runs in which the request failed even after all faults were healed."""

@@ -14,11 +14,11 @@ from dataclasses import replace
 from functools import cached_property
 
 from capsize.analysis.coverage_point import CoveragePoint, point_of_count
+from capsize.run.testbeds.library import BATCH_SIZE, LIBRARY_SHARE
+from capsize.run.testbeds.scripts import promising
+from capsize.run.testbeds.simulated import SimulatedCore
+from capsize.run.trial import Trial, TrialResult
 from capsize.seed import stream
-from capsize.suite.testbeds.library import BATCH_SIZE, LIBRARY_SHARE
-from capsize.suite.testbeds.scripts import promising
-from capsize.suite.testbeds.simulated import SimulatedCore
-from capsize.suite.trial import Trial, TrialResult
 
 GENERATION_SIZE = 32
 FIRST_TRIALS = 16

@@ -19,12 +19,12 @@ from capsize.hunt.situations import situations
 from capsize.hunt.state import HuntState
 from capsize.hunt.status import status_line
 from capsize.hunt.triage import Triage
-from capsize.suite.generator.turns import TestGenerator
-from capsize.suite.playing import PlayTest
-from capsize.suite.result import TestResult
-from capsize.suite.test import Test
-from capsize.suite.testbeds.simulated import SimulatedCore
-from capsize.suite.trial import TrialResult
+from capsize.run.generator.turns import TestGenerator
+from capsize.run.playing import PlayTest
+from capsize.run.result import TestResult
+from capsize.run.test import Test
+from capsize.run.testbeds.simulated import SimulatedCore
+from capsize.run.trial import TrialResult
 from capsize.text.progress_lines import left_out_line
 
 

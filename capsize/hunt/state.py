@@ -9,7 +9,7 @@ from capsize.history.records import Record
 from capsize.history.verdict import Validity
 from capsize.history.versions import VERSIONS
 from capsize.hunt.never_succeeded import NeverSucceeded
-from capsize.suite.generator.tried import Tried
+from capsize.run.generator.tried import Tried
 
 VERSION = VERSIONS["hunt.json"]
 MAX_CURVE_POINTS = 400

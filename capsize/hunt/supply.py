@@ -23,14 +23,14 @@ from capsize.hunt.failures import Failures
 from capsize.hunt.search import GENERATION_SIZE, simulate_as_stored, simulate_batch
 from capsize.hunt.session import Hunt
 from capsize.hunt.triage import Repetition
-from capsize.run.interrupts import EndedEarly, Interruption
-from capsize.suite.loop import Job, play
-from capsize.suite.parallel_note import PARALLEL_NOTE, may_have_shared
-from capsize.suite.result import TestResult
-from capsize.suite.test import Test
-from capsize.suite.trial import Trial, TrialResult
-from capsize.suite.workers import Call, InProcess, Workers
-from capsize.suite.workers.clusters import ClusterWorkers
+from capsize.run.loop import Job, play
+from capsize.run.parallel_note import PARALLEL_NOTE, may_have_shared
+from capsize.run.result import TestResult
+from capsize.run.test import Test
+from capsize.run.trial import Trial, TrialResult
+from capsize.run.workers import Call, InProcess, Workers
+from capsize.run.workers.clusters import ClusterWorkers
+from capsize.test.interrupts import EndedEarly, Interruption
 from capsize.text.formatting import count
 
 logger = logging.getLogger(__name__)

@@ -20,15 +20,15 @@ from capsize.history import store
 from capsize.hunt.finding import UNCONFIRMED_FIX, Failure, HuntFinding
 from capsize.hunt.folder import FINDINGS, HuntFolder
 from capsize.hunt.state import HuntState
-from capsize.run.interrupts import EndedEarly
-from capsize.suite.loop import Job
-from capsize.suite.playing import PlayTest
-from capsize.suite.result import TestResult
-from capsize.suite.test import Test
-from capsize.suite.testbeds.fingerprint import has_other_driver, why_gone
-from capsize.suite.testbeds.simulated import SimulatedCore
-from capsize.suite.trial import Trial, TrialResult
-from capsize.suite.workers import Call
+from capsize.run.loop import Job
+from capsize.run.playing import PlayTest
+from capsize.run.result import TestResult
+from capsize.run.test import Test
+from capsize.run.testbeds.fingerprint import has_other_driver, why_gone
+from capsize.run.testbeds.simulated import SimulatedCore
+from capsize.run.trial import Trial, TrialResult
+from capsize.run.workers import Call
+from capsize.test.interrupts import EndedEarly
 
 SEARCH_S, SEARCH_TESTS = 600.0, 30
 """The tries of a finding get this time, or that of this many tests if the system is slow."""

@@ -1,1 +1,1 @@
-"""One run: `runner.py` has its steps in order. It plans, runs the cluster, records, and has the result checked."""
+"""A run is a list of tests, each on its own cluster. `loop.py` plays them; a supply decides which comes next."""

@@ -21,12 +21,12 @@ from capsize.config import RunConfig
 from capsize.errors import CapsizeError, StoreError
 from capsize.history.records import Record
 from capsize.history.store import store_errors
-from capsize.run.interrupts import EndedEarly, interruptible
-from capsize.run.runner import run
+from capsize.run.alarms import anomaly_names
+from capsize.run.in_order import in_order
+from capsize.run.workers import InProcess, Workers
 from capsize.selftest.simulated_score import CLEAN
-from capsize.suite.alarms import anomaly_names
-from capsize.suite.in_order import in_order
-from capsize.suite.workers import InProcess, Workers
+from capsize.test.interrupts import EndedEarly, interruptible
+from capsize.test.runner import run
 
 SLOW_TIMERS = {"election_timeout_ms": "300-600", "heartbeat_ms": "50"}
 FAST_TIMERS = {"election_timeout_ms": "150-300", "heartbeat_ms": "30"}

@@ -13,12 +13,12 @@ from typing import Annotated, Any
 from capsize.checker.liveness.stall import STALLS
 from capsize.history.records import Record
 from capsize.raft import mutants
+from capsize.run.in_order import in_order
+from capsize.run.testbeds.scripts import plain_trials
+from capsize.run.testbeds.simulated import simulated_testbed
+from capsize.run.workers import Call, Workers
 from capsize.simulator.drivers.reference import WORD
 from capsize.simulator.scripts.parser import named_script
-from capsize.suite.in_order import in_order
-from capsize.suite.testbeds.scripts import plain_trials
-from capsize.suite.testbeds.simulated import simulated_testbed
-from capsize.suite.workers import Call, Workers
 
 CLEAN = "(clean)"
 MAX_SCRIPTS = 2

@@ -7,12 +7,12 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from capsize.run.clients.answer import Answer
-    from capsize.run.scenarios.control import NoLeader
-    from capsize.run.scenarios.manual_nemesis import InjectedFault, ManualNemesis, NotLanded
-    from capsize.run.scenarios.objects import Objects
-    from capsize.run.scenarios.recorded_client import NotDone, NotKnown, RecordedClient
-    from capsize.run.scenarios.session import ExpectationFailed, Session
+    from capsize.test.clients.answer import Answer
+    from capsize.test.scenarios.control import NoLeader
+    from capsize.test.scenarios.manual_nemesis import InjectedFault, ManualNemesis, NotLanded
+    from capsize.test.scenarios.objects import Objects
+    from capsize.test.scenarios.recorded_client import NotDone, NotKnown, RecordedClient
+    from capsize.test.scenarios.session import ExpectationFailed, Session
     from capsize.testing.findings import replay_test
     from capsize.testing.fixture import ClusterUnderTest, LiveHistory
 
@@ -35,12 +35,12 @@ __all__ = [
 _MODULES = {
     "testing.fixture": ("ClusterUnderTest", "LiveHistory"),
     "testing.findings": ("replay_test",),
-    "run.clients.answer": ("Answer",),
-    "run.scenarios.control": ("NoLeader",),
-    "run.scenarios.manual_nemesis": ("InjectedFault", "ManualNemesis", "NotLanded"),
-    "run.scenarios.objects": ("Objects",),
-    "run.scenarios.recorded_client": ("NotDone", "NotKnown", "RecordedClient"),
-    "run.scenarios.session": ("ExpectationFailed", "Session"),
+    "test.clients.answer": ("Answer",),
+    "test.scenarios.control": ("NoLeader",),
+    "test.scenarios.manual_nemesis": ("InjectedFault", "ManualNemesis", "NotLanded"),
+    "test.scenarios.objects": ("Objects",),
+    "test.scenarios.recorded_client": ("NotDone", "NotKnown", "RecordedClient"),
+    "test.scenarios.session": ("ExpectationFailed", "Session"),
 }
 
 

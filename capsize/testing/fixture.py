@@ -12,13 +12,13 @@ from capsize.history.columns import History
 from capsize.history.operation import Operation
 from capsize.history.verdict import Verdict, merge
 from capsize.nemesis.schedule import Schedule
-from capsize.run.cluster_run import ClusterRun
-from capsize.run.output.record import RunRecord
-from capsize.run.output.results import write_reports
-from capsize.run.phases.ending import Ending
-from capsize.run.plan.planner import ClusterFactory, create_cluster, plan_run
-from capsize.run.plan.setup import Setup
-from capsize.run.scenarios.session import Session
+from capsize.test.output.record import TestRecord
+from capsize.test.output.results import write_reports
+from capsize.test.phases.ending import Ending
+from capsize.test.plan.planner import ClusterFactory, create_cluster, plan_test
+from capsize.test.plan.setup import Setup
+from capsize.test.running import RunningTest
+from capsize.test.scenarios.session import Session
 from capsize.workloads import Workload
 
 
@@ -54,8 +54,8 @@ class ClusterUnderTest(Session):
     history: LiveHistory
 
     def __init__(self, config: RunConfig, root: Path, *, repeat: str) -> None:
-        without_faults = replace(plan_run(config, Setup(repeat=repeat)), schedule=Schedule((), config.seed))
-        self.session = ClusterRun(without_faults, RunRecord(without_faults, root))
+        without_faults = replace(plan_test(config, Setup(repeat=repeat)), schedule=Schedule((), config.seed))
+        self.session = RunningTest(without_faults, TestRecord(without_faults, root))
         super().__init__(self.session)
         self.report: Path | None = None
         """The page of the run, once `finish` has written it."""

@@ -2,7 +2,7 @@
 
 A stall or a crash at such a time proves nothing about the system, so each check that would report one asks
 `trouble_between` first. A sound system gives no wrong answer on any machine, so only the loss of its data excuses one.
-`run/monitors/machine_watch.py` and the run's supervisor record the evidence.
+`test/monitors/machine_watch.py` and the run's supervisor record the evidence.
 """
 
 import statistics

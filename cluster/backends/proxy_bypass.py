@@ -1,7 +1,7 @@
 """Detects nodes of the local backend that talk to each other past its proxy, so that a cut does not separate them.
 
 The evidence is a TCP connection between processes of two nodes that carries data during the cut. A server that opens a
-connection for each message, or uses UDP, is not seen here; `run/monitors/proxy_check.py` notices the silence of the
+connection for each message, or uses UDP, is not seen here; `test/monitors/proxy_check.py` notices the silence of the
 proxy.
 """
 

@@ -32,7 +32,7 @@ class ClockFault(StateFault):
     """Base of clock faults: one at a time on each node, and the node must run."""
 
     if_preloaded: bool = field(default=False, kw_only=True)
-    """Whether to spare a server that ignores libfaketime; see `run/plan/time_faults.py`."""
+    """Whether to spare a server that ignores libfaketime; see `test/plan/time_faults.py`."""
 
     state = "clock"
     needs = frozenset({"clock"})

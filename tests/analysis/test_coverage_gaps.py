@@ -27,22 +27,22 @@ from capsize.report import text
 from capsize.report.github_summary import markdown
 from capsize.report.html.page import render
 from capsize.report.text import untested_lines
-from capsize.run.plan.planner import (
+from capsize.run.campaign import matrix
+from capsize.test.plan.planner import (
     CreatedCluster,
-    RunPlan,
+    TestPlan,
     check_backend,
     plan_for_backend,
-    plan_run,
+    plan_test,
 )
-from capsize.run.plan.rare_states import find_unreached
-from capsize.run.runner import Finished, run
-from capsize.suite.campaign import matrix
+from capsize.test.plan.rare_states import find_unreached
+from capsize.test.runner import Finished, run
 
 SYSTEM = "fake_cluster:FakeSystem"
 
 
 def execute(tmp_path: Path, world: World, *faults: str, able: tuple[str, ...]) -> Finished:
-    def place(plan: RunPlan, label: str) -> CreatedCluster:
+    def place(plan: TestPlan, label: str) -> CreatedCluster:
         cluster = cluster_of(world, plan.system, able)
         check_backend(plan, cluster.backend)
         return CreatedCluster(cluster, "fake: this is a test")
@@ -99,7 +99,7 @@ def test_the_runs_of_a_campaign_take_turns_with_the_default_faults() -> None:
     configs = matrix(base, systems=[SYSTEM], workloads=["register"], faults=[(DEFAULT,)], runs=8)
 
     def struck(config: RunConfig, *able: str) -> tuple[str, ...]:
-        plan = plan_run(config)
+        plan = plan_test(config)
         return plan_for_backend(plan, cluster_of(World(), plan.system, able).backend).fault_names
 
     everything = ("processes", "network", "disks", "power", "clock", "shape")
@@ -132,7 +132,7 @@ def test_a_valid_run_says_that_no_client_read_from_a_replaced_leader() -> None:
 
 
 def test_every_leader_that_is_cut_off_stays_so_until_another_one_leads() -> None:
-    plan = plan_run(RunConfig(seed=7, system=SYSTEM, faults=("partition", "isolate-leader", "halves")))
+    plan = plan_test(RunConfig(seed=7, system=SYSTEM, faults=("partition", "isolate-leader", "halves")))
     alone = [step for step in plan.schedule.steps if step.fault.target in ("leader", "leader-minority")]
     assert {step.fault.target for step in alone if step.kind == "partition"} == {"leader", "leader-minority"}
     assert "isolate-leader" in {step.kind for step in alone}

@@ -5,7 +5,7 @@ import pytest
 from capsize.analysis.ignoring import Ignored, names_of
 from capsize.history.verdict import Anomaly, Axis, BugReference, Finding, Validity, Verdict, merge
 from capsize.nemesis.schedule import Schedule
-from capsize.suite.trial import Trial, TrialResult
+from capsize.run.trial import Trial, TrialResult
 
 KNOWN = Anomaly("stale-read", ("it is old",), known_bug=BugReference("old-reads", "it reads old values", "a-link"))
 NEW = Anomaly("stale-read", ("it is old, too",))

@@ -35,8 +35,8 @@ from capsize.report.summary import Summary, summarize
 from capsize.report.summary_text import body_lines
 from capsize.report.text import problems
 from capsize.report.text import render as render_text
-from capsize.run.plan.planner import CreatedCluster, RunPlan
-from capsize.run.runner import run as execute
+from capsize.test.plan.planner import CreatedCluster, TestPlan
+from capsize.test.runner import run as execute
 
 S = 10**9
 BUG = KnownBug("old-reads", "an old leader reads", "https://bugs.example/7", ("stale-read",))
@@ -169,7 +169,7 @@ def test_a_run_names_the_bug_of_the_running_release_and_the_check_that_did_not_r
     world = World()
     world.bugs.add("lossy")
 
-    def place(plan: RunPlan, label: str) -> CreatedCluster:
+    def place(plan: TestPlan, label: str) -> CreatedCluster:
         return CreatedCluster(cluster_of(world, plan.system), "fake: this is a test")
 
     config = RunConfig(seed=7, system=f"{__name__}:Published", time_limit_s=1.0, faults=(), timeout_s=0.5)

@@ -15,7 +15,7 @@ from capsize.diagnosis.catalog import meaning_of
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 from capsize.nemesis.faults import FAULTS
-from capsize.run.origin.embedded_libraries import embedded_libraries
+from capsize.test.origin.embedded_libraries import embedded_libraries
 from capsize.trace.logs.reader import NodeLog, RunClock
 
 S = 10**9

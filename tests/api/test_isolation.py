@@ -18,8 +18,8 @@ from capsize.api.run_config import config_of_options
 from capsize.class_loader import load_class
 from capsize.class_loader.scope import isolated
 from capsize.errors import UsageError
-from capsize.run.interrupts import innermost
 from capsize.spec import Spec, command, query
+from capsize.test.interrupts import innermost
 
 SEATS = """
     from capsize.spec import Spec, command, query

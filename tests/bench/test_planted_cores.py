@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from capsize.suite.testbeds.simulated import SimulatedCore, simulated_testbed
+from capsize.run.testbeds.simulated import SimulatedCore, simulated_testbed
 
 ROOT = Path(__file__).resolve().parents[2]
 MAX_TRIALS = 30

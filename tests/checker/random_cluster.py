@@ -14,7 +14,7 @@ from capsize.cluster.cluster import Cluster, Poll
 from capsize.cluster.system import NodeStatus
 from capsize.history.recorder import Recorder
 from capsize.nemesis.active import ActiveFaults
-from capsize.run.monitors.status_poller import StatusPoller
+from capsize.test.monitors.status_poller import StatusPoller
 
 STEP_NS = 100_000_000
 WRONGS = ("two leaders", "a forgotten term", "a leader of the past", "a commit index that went back")

@@ -15,8 +15,8 @@ from capsize.cluster.fetch.announce import announced
 from capsize.config import RunConfig
 from capsize.history.store import write_json
 from capsize.history.verdict import most_severe_code
-from capsize.run.output.progress_listener import RunProgress
-from capsize.suite.campaign import matrix
+from capsize.run.campaign import matrix
+from capsize.test.output.progress_listener import RunProgress
 from capsize.text.progress_lines import backend_line, left_out_line, warning
 
 

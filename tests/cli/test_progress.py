@@ -11,12 +11,12 @@ import pytest
 from rich.console import Console
 
 from capsize.cli.progress import Progress, line
-from capsize.run.output.progress_listener import Phase, RunProgress
+from capsize.test.output.progress_listener import Phase, RunProgress
 from capsize.text.progress_lines import backend_line, warning
 
 PROGRAM = """
 from capsize.cli.progress import Progress
-from capsize.run.output.progress_listener import RunProgress
+from capsize.test.output.progress_listener import RunProgress
 from capsize.text.progress_lines import backend_line
 with Progress() as progress:
     progress.log(backend_line("[bold]here[/bold]"))

@@ -15,7 +15,7 @@ from capsize.report.issue import issue_of_page
 from capsize.report.stored_run import StoredRun, files_in
 from capsize.report.summary import summarize
 from capsize.report.summary_text import failure_lines
-from capsize.run.plan.planner import list_default_faults, plan_run
+from capsize.test.plan.planner import list_default_faults, plan_test
 
 MARKED = ("power-loss:directories", "torn-tail", "bit-flip", "truncate", "time-rate")
 READ = Operation(2, "read", 3, None, 50, 51, "ok", 6, node="n2")
@@ -33,7 +33,7 @@ def history_with(*names, time_ns=10, **more):
 @pytest.mark.fuse
 def test_capsize_chooses_no_marked_fault():
     assert faults_where(lambda facts: facts.caveat is not None) == MARKED
-    hunted, _ = list_default_faults(plan_run(RunConfig(seed=1, faults=(DEFAULT,))).on(LocalBackend("t", disk="fuse")))
+    hunted, _ = list_default_faults(plan_test(RunConfig(seed=1, faults=(DEFAULT,))).on(LocalBackend("t", disk="fuse")))
     assert {"power-loss:all", "full-disk"} <= set(hunted)
     groups = [hunted, *DEFAULT_FAULTS, *INFREQUENT_FAULTS, *SLOW_FAULTS]
     for run in DEFAULT_RUNS.values():
@@ -43,7 +43,7 @@ def test_capsize_chooses_no_marked_fault():
 
 @pytest.mark.parametrize("name", MARKED)
 def test_a_named_fault_is_planned_and_its_failure_has_the_caveat(name, tmp_path):
-    assert {step.kind for step in plan_run(RunConfig(seed=1, faults=(name,))).schedule.steps} == {name}
+    assert {step.kind for step in plan_test(RunConfig(seed=1, faults=(name,))).schedule.steps} == {name}
     run = StoredRun.with_verdict(Verdict("run", {Axis.SAFETY: Finding(False)}, (STALE,)))
     summary = summarize(run, history_with(name))
     for text in ("\n".join(failure_lines(summary, "", [])), issue_of_page(run, files_in(tmp_path), summary)):

@@ -7,7 +7,7 @@ import pytest
 from retry import Inconclusive
 
 from capsize.config import RunConfig
-from capsize.run.runner import run
+from capsize.test.runner import run
 
 GUIDE = Path(__file__).resolve().parents[2] / "docs" / "how-to" / "write-a-scenario.md"
 pytestmark = [pytest.mark.long, pytest.mark.realtime, pytest.mark.fuse, pytest.mark.download]

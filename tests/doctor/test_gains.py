@@ -18,7 +18,7 @@ from capsize.cluster.systems.raft import ReferenceRaft
 from capsize.doctor import CHECKS, examine
 from capsize.doctor.check_result import CheckResult
 from capsize.doctor.gains import gains
-from capsize.run.interrupts import EndedEarly
+from capsize.test.interrupts import EndedEarly
 
 
 def gains_of(folder: Path, top: str, client: str, *statuses: NodeStatus) -> str:

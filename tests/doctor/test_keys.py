@@ -8,7 +8,7 @@ from answering import Answering
 
 from capsize.doctor import keys
 from capsize.errors import NotLeader
-from capsize.run.clients.worker import Worker
+from capsize.test.clients.worker import Worker
 
 
 class Node(str):

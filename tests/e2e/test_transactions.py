@@ -8,7 +8,7 @@ from retry import expect_exit
 
 from capsize.cli import invoke
 from capsize.cluster.agent.polling import wait_until
-from capsize.run.phases.load_phase import LoadPhase
+from capsize.test.phases.load_phase import LoadPhase
 
 pytestmark = pytest.mark.realtime
 RUN = ["run", "--backend", "local", "--nodes", "3", "--faults", "none", "--time-limit", "1", "--quiet"]

@@ -13,9 +13,9 @@ from retry import expect_exit, expect_verdict
 
 from capsize.cluster.agent.polling import wait_until
 from capsize.config import RunConfig
-from capsize.run import runner
-from capsize.run.phases.load_phase import LoadPhase
-from capsize.run.plan.planner import CreatedCluster
+from capsize.test import runner
+from capsize.test.phases.load_phase import LoadPhase
+from capsize.test.plan.planner import CreatedCluster
 
 PAGE = (Path(__file__).resolve().parents[2] / "docs" / "how-to" / "extend.md").read_text()
 SECTIONS = dict(re.findall(r"^## (.+?)\n(.*?)(?=^## |\Z)", PAGE, re.DOTALL | re.MULTILINE))

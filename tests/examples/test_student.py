@@ -14,9 +14,9 @@ from typing import Any
 
 import pytest
 
+from capsize.run.testbeds.simulated import SimulatedCore, close, simulated_testbed
+from capsize.run.trial import TrialResult
 from capsize.simulator.nemesis.supported import load
-from capsize.suite.testbeds.simulated import SimulatedCore, close, simulated_testbed
-from capsize.suite.trial import TrialResult
 
 EXAMPLE = Path(__file__).resolve().parents[2] / "examples" / "cores" / "student"
 MODULES = ("build", "simulation", "explain", "check")

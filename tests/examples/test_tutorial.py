@@ -19,7 +19,7 @@ from capsize.finding.reproducer import RealReproducer
 from capsize.finding.text import facts_of, rate_sentence
 from capsize.nemesis.scenario import SCENARIOS
 from capsize.nemesis.schedule import Schedule
-from capsize.run.plan.scenarios import scenario_step
+from capsize.test.plan.scenarios import scenario_step
 
 ROOT = Path(__file__).resolve().parents[2]
 PAGE = (ROOT / "docs" / "tutorial.md").read_text()

@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 from capsize.cluster.client import Client
 from capsize.history.operation import Reply
-from capsize.run.survival.asking import Asker
+from capsize.test.survival.asking import Asker
 from capsize.waiter import Waiter
 
 

@@ -12,7 +12,7 @@ from capsize.cluster.agent.polling import attempts, wait_until
 from capsize.nemesis.executor import Nemesis
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.schedule import Step
-from capsize.run.cluster_run import ClusterRun
+from capsize.test.running import RunningTest
 from capsize.waiter import Waiter
 
 WAIT_S = 60.0
@@ -53,20 +53,20 @@ class ByHand:
 
 def without_last_elections() -> AbstractContextManager[object]:
     """Let a default run in this block end without making each voter lead. In a `World`, every such try fails."""
-    return patch("capsize.run.experiments.listing.each_voter_leads", lambda session: None)
+    return patch("capsize.test.experiments.listing.each_voter_leads", lambda session: None)
 
 
 @contextlib.contextmanager
-def load_lasts_until(holds: Callable[[ClusterRun], object]) -> Generator[None, None, None]:
+def load_lasts_until(holds: Callable[[RunningTest], object]) -> Generator[None, None, None]:
     """Let the load and the faults of a run in this block go on after the time limit, until the condition holds."""
-    quiesce = ClusterRun.quiesce
+    quiesce = RunningTest.quiesce
 
-    def quiesce_later(session: ClusterRun) -> None:
+    def quiesce_later(session: RunningTest) -> None:
         for _ in attempts(WAIT_S):
             if session._is_quiesced or session.interruption.is_set() or holds(session):
                 break
             session.show("load")
         quiesce(session)
 
-    with patch.object(ClusterRun, "quiesce", quiesce_later):
+    with patch.object(RunningTest, "quiesce", quiesce_later):
         yield

@@ -4,11 +4,11 @@ from dataclasses import replace
 
 from capsize.cluster.backends.local import LocalBackend
 from capsize.config import RunConfig
-from capsize.run.plan.planner import plan_for_backend, plan_run
-from capsize.suite.generator.deck import Slot
-from capsize.suite.generator.space import Space
-from capsize.suite.generator.swarm_tests import swarm_test
-from capsize.suite.generator.turns import TestGenerator
+from capsize.run.generator.deck import Slot
+from capsize.run.generator.space import Space
+from capsize.run.generator.swarm_tests import swarm_test
+from capsize.run.generator.turns import TestGenerator
+from capsize.test.plan.planner import plan_for_backend, plan_test
 
 
 def space_of(system="raft", **given):
@@ -28,5 +28,5 @@ def swarm(space, number):
 def plan_of(test, folder):
     """Return the plan with which the test would be played; raises if it is refused."""
     (folder / "schedule.json").write_text(test.schedule.to_text())
-    plan = plan_run(replace(test.config, schedule=str(folder / "schedule.json")), test.setup)
+    plan = plan_test(replace(test.config, schedule=str(folder / "schedule.json")), test.setup)
     return plan_for_backend(plan, LocalBackend("test-generator"))

@@ -21,10 +21,10 @@ from capsize.history.formats import read_history
 from capsize.history.operation import Reply, freeze, thaw
 from capsize.history.recorder import Recorder
 from capsize.history.verdict import merge
-from capsize.run.experiments.idle_steps import FAULTS
-from capsize.run.experiments.state import SurvivalExperiment
-from capsize.run.plan.setup import Setup
-from capsize.run.survival.observer import Observer, unused_keys
+from capsize.test.experiments.idle_steps import FAULTS
+from capsize.test.experiments.state import SurvivalExperiment
+from capsize.test.plan.setup import Setup
+from capsize.test.survival.observer import Observer, unused_keys
 from capsize.waiter import Waiter
 from capsize.workloads.framework.spec_workload import workload_of
 
@@ -243,10 +243,10 @@ def _at_once(name, call):
     return done
 
 
-@patch("capsize.run.survival.observer.MIN_PAUSE_S", 0.65)
-@patch("capsize.run.survival.commands.FURTHER_COMMANDS", 12)
-@patch("capsize.run.survival.asking.in_background", _at_once)
-@patch("capsize.run.clients.worker.BoundedClient", lambda client, timeout_s: client)
+@patch("capsize.test.survival.observer.MIN_PAUSE_S", 0.65)
+@patch("capsize.test.survival.commands.FURTHER_COMMANDS", 12)
+@patch("capsize.test.survival.asking.in_background", _at_once)
+@patch("capsize.test.clients.worker.BoundedClient", lambda client, timeout_s: client)
 def run(spec, server, folder, *, requests=30, seed=1, lines=(), takes_steps=True, changed_once=None, **config):
     """Send a load to `server`, and check that its state survives. The event `loaded` comes in between."""
     workload = workload_of(spec)(seed, 1)

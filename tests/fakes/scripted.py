@@ -2,10 +2,10 @@
 
 import itertools
 
-from capsize.run.clients.lanes import Lanes
-from capsize.run.clients.routing import Routing, operations_of
-from capsize.run.clients.scripts.player import Player
-from capsize.run.clients.worker import Worker
+from capsize.test.clients.lanes import Lanes
+from capsize.test.clients.routing import Routing, operations_of
+from capsize.test.clients.scripts.player import Player
+from capsize.test.clients.worker import Worker
 
 
 def player_of(workload, nodes, connect, recorder, clock, waiter):

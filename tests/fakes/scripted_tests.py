@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 
 from capsize.history import store
 from capsize.history.verdict import Anomaly, Axis, BugReference, Finding, Verdict, merge
-from capsize.run.runner import Finished
+from capsize.test.runner import Finished
 
 KNOWN = BugReference("old-reads", "it reads old values", "a-link")
 
@@ -49,8 +49,8 @@ class ScriptedTests:
         """`tries` has the config and the setup of each, and whether another one ran beside it."""
         self.before = lambda name: None
         self._running, self._lock = [], threading.Lock()
-        monkeypatch.setattr("capsize.suite.playing.run", self)
-        monkeypatch.setattr("capsize.suite.runs.write_reports", lambda folder, log: None)
+        monkeypatch.setattr("capsize.run.playing.run", self)
+        monkeypatch.setattr("capsize.run.runs.write_reports", lambda folder, log: None)
 
     def __call__(self, config, root, setup, **more):
         name, this = setup.name or ",".join(config.faults), {"config": config, "setup": setup, "is_alone": True}

@@ -14,14 +14,14 @@ from capsize.analysis.simulation.facts import SimulationFacts
 from capsize.history.columns import History
 from capsize.history.verdict import Anomaly, Verdict
 from capsize.nemesis.schedule import Schedule
+from capsize.run.testbeds import simulated_store
+from capsize.run.testbeds.simulated import simulated_testbed
+from capsize.run.trial import Trial
 from capsize.simulator.batch import SideBySide, Start
 from capsize.simulator.checks.checkers import check_simulation, evidence_of
 from capsize.simulator.drivers.reference import ReferenceRaft
 from capsize.simulator.run import Run
 from capsize.simulator.settings import Settings
-from capsize.suite.testbeds import simulated_store
-from capsize.suite.testbeds.simulated import simulated_testbed
-from capsize.suite.trial import Trial
 from capsize.trace.events import TraceEvent, one_by_one
 
 MAX_SEEDS = 80

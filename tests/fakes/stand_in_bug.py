@@ -10,7 +10,7 @@ from capsize.finding.shrink.search import Search
 from capsize.finding.shrink.tries import Purpose, Try, TryLog
 from capsize.nemesis.faults.process import Kill
 from capsize.nemesis.schedule import Schedule, Step
-from capsize.suite.candidate import Candidate
+from capsize.run.candidate import Candidate
 
 START_S, FAULT_S = 4.0, 1.5
 

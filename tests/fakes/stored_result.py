@@ -3,8 +3,8 @@
 from capsize.config import RunConfig
 from capsize.history.suite_record import Result
 from capsize.report.stored_run import StoredRun
-from capsize.run.runner import Finished
-from capsize.suite.result import TestResult
+from capsize.run.result import TestResult
+from capsize.test.runner import Finished
 
 
 def result_in(folder, valid, alarms=(), reason=None, seconds=0.0):

@@ -17,10 +17,10 @@ from capsize.history.verdict import Axis, Finding, Verdict
 from capsize.hunt.session import Hunt
 from capsize.nemesis.faults import FAULTS
 from capsize.nemesis.schedule import Schedule, Step
-from capsize.run.plan.setup import Setup
+from capsize.run.generator.space import Space
+from capsize.run.test import Test, seed_for
 from capsize.seed import stream
-from capsize.suite.generator.space import Space
-from capsize.suite.test import Test, seed_for
+from capsize.test.plan.setup import Setup
 
 WORDS = ("kill", "halves", "pause-process", "snapshot", "delay", "ring")
 ASKED = {"system": "table"}

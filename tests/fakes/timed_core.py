@@ -8,13 +8,13 @@ from typing import Any
 from capsize.nemesis.schedule import Schedule
 from capsize.raft.events import AdminRequest
 from capsize.raft.server import ROLE_NAMES
+from capsize.run.alarms import anomaly_names
 from capsize.simulator.batch import SideBySide
 from capsize.simulator.checks.checkers import check_simulation
 from capsize.simulator.drivers import reference
 from capsize.simulator.drivers.core import REQUESTS, about_from
 from capsize.simulator.generator import settings_from
 from capsize.simulator.run import Run
-from capsize.suite.alarms import anomaly_names
 
 HELLO = {
     "protocol": 1,

@@ -8,7 +8,7 @@ import time
 from collections.abc import Sequence
 from pathlib import Path
 
-from capsize.run.interrupts import interruptible
+from capsize.test.interrupts import interruptible
 
 
 class Pid:

@@ -18,7 +18,7 @@ from capsize.finding.replay_memory import ReplayMemory
 from capsize.finding.replay_output import replay_as_text
 from capsize.finding.reproducer import RealReproducer, SimulatedReproducer
 from capsize.nemesis.schedule import Schedule
-from capsize.suite.trial import Trial, TrialResult
+from capsize.run.trial import Trial, TrialResult
 
 FINDING = Finding("stale-read", RealReproducer(RunConfig(seed=1), Schedule((), 1)), Path(), "old", Tally(9, 10))
 SIMULATED = replace(FINDING, reproducer=SimulatedReproducer(Trial(1, {}, Schedule((), 1))))

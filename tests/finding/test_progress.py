@@ -29,7 +29,7 @@ from capsize.history.verdict import Anomaly, Axis, Facts, Verdict
 from capsize.history.verdict import Finding as OnAxis
 from capsize.nemesis.scenario import SCENARIOS
 from capsize.nemesis.schedule import Schedule
-from capsize.run.plan.scenarios import scenario_step
+from capsize.test.plan.scenarios import scenario_step
 from capsize.version import __version__
 
 NAME = "installed-snapshot"

@@ -21,10 +21,10 @@ from capsize.history.verdict import Verdict
 from capsize.raft.mutants import catalogue
 from capsize.report import text
 from capsize.report.issue import write_issue
+from capsize.run.testbeds.scripts import plain_trials
+from capsize.run.testbeds.simulated import simulated_testbed
+from capsize.run.trial import Trial, read_trial
 from capsize.simulator.scripts.parser import all_scripts, named_script
-from capsize.suite.testbeds.scripts import plain_trials
-from capsize.suite.testbeds.simulated import simulated_testbed
-from capsize.suite.trial import Trial, read_trial
 
 HERE = Path(__file__).parent
 WRITE = os.environ.get("CAPSIZE_GOLDEN") == "write"

@@ -12,7 +12,7 @@ from capsize.history.recorder import Recorder
 from capsize.history.store import read_json
 from capsize.history.versions import VERSIONS
 from capsize.nemesis.schedule import Schedule
-from capsize.suite.trial import Trial, read_trial
+from capsize.run.trial import Trial, read_trial
 
 
 def test_a_recorded_history_and_its_copy_state_the_version(tmp_path):

@@ -26,10 +26,10 @@ from capsize.hunt.session import Hunt
 from capsize.hunt.state import HuntState
 from capsize.hunt.supply import Limits, run_hunt
 from capsize.report.issue import issue_text
-from capsize.run.interrupts import EndedEarly, Interrupted, Interruption, interruptible
-from capsize.suite.generator.tried import Tried
-from capsize.suite.testbeds.simulated import simulated_testbed
-from capsize.suite.trial import read_trial
+from capsize.run.generator.tried import Tried
+from capsize.run.testbeds.simulated import simulated_testbed
+from capsize.run.trial import read_trial
+from capsize.test.interrupts import EndedEarly, Interrupted, Interruption, interruptible
 
 
 @pytest.fixture(autouse=True)

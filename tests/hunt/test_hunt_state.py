@@ -5,7 +5,7 @@ from pathlib import Path
 from capsize.history import store
 from capsize.hunt.folder import HUNT, HuntFolder
 from capsize.hunt.state import MAX_CURVE_POINTS, HuntState
-from capsize.suite.generator.tried import Tried
+from capsize.run.generator.tried import Tried
 
 STORED = {
     "version": 2,

@@ -14,7 +14,7 @@ from capsize.history.suite_record import Result
 from capsize.hunt.folder import HuntFolder
 from capsize.hunt.state import HuntState
 from capsize.hunt.supply import Limits, run_hunt
-from capsize.suite.generator.tried import Tried
+from capsize.run.generator.tried import Tried
 
 
 class Sound(Table):
@@ -40,7 +40,7 @@ class Crowd:
         self.size, self.index = size, index
         self.running: list[tuple[Future, Sound, object]] = []
         self.busy: list[int] = []
-        monkeypatch.setattr("capsize.suite.loop.wait", self.wait)
+        monkeypatch.setattr("capsize.run.loop.wait", self.wait)
 
     def submit(self, task: Sound, test) -> Future:
         self.running.append((Future(), task, test))

@@ -18,9 +18,9 @@ from capsize.hunt.never_succeeded import MIN_RUNS, NeverSucceeded
 from capsize.hunt.session import Hunt
 from capsize.hunt.supply import Limits, run_hunt
 from capsize.nemesis.schedule import Schedule
-from capsize.suite.testbeds.fingerprint import GONE, fingerprint_of, why_gone
-from capsize.suite.testbeds.simulated import close, simulated_testbed
-from capsize.suite.trial import Trial, TrialResult
+from capsize.run.testbeds.fingerprint import GONE, fingerprint_of, why_gone
+from capsize.run.testbeds.simulated import close, simulated_testbed
+from capsize.run.trial import Trial, TrialResult
 
 PRIMARY = (Path(__file__).parents[1] / "fakes" / "primary_core.py").read_text()
 READ = '        if f == "read":\n'

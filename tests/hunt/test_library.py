@@ -11,7 +11,7 @@ from capsize.cli import invoke
 from capsize.config import RunConfig
 from capsize.errors import UsageError
 from capsize.hunt.supply import Limits, run_hunt
-from capsize.suite.testbeds.library import library_for_hunt, simulated_library
+from capsize.run.testbeds.library import library_for_hunt, simulated_library
 
 SYSTEM = "fake_cluster:FakeWithLibrary"
 

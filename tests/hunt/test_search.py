@@ -8,8 +8,8 @@ from capsize.hunt.search import GENERATION_SIZE, Search, as_stored
 from capsize.nemesis.faults import FAULTS
 from capsize.nemesis.schedule import Schedule, Step
 from capsize.nemesis.trigger import trigger_from_json
+from capsize.run.trial import Trial
 from capsize.seed import stream
-from capsize.suite.trial import Trial
 
 
 class Table:

@@ -21,7 +21,7 @@ from capsize.nemesis.faults.process import Kill
 from capsize.nemesis.schedule import Schedule, Step, generate_schedule, parse
 from capsize.nemesis.succession import Succession
 from capsize.nemesis.trigger import Serving
-from capsize.run.plan.planner import plan_run
+from capsize.test.plan.planner import plan_test
 from capsize.waiter import Waiter
 
 VOTERS = {"meta": ("n1", "n2", "n3"), **{f"g{number}": ("n4", "n5", "n6") for number in range(100)}}
@@ -141,7 +141,7 @@ def test_a_role_in_the_name_of_a_fault_is_stored_with_its_steps():
 
 def test_an_unknown_role_is_refused_before_the_start():
     with pytest.raises(UsageError, match="unknown role 'broker'"):
-        plan_run(RunConfig(seed=1, faults=("kill@broker",)))
+        plan_test(RunConfig(seed=1, faults=("kill@broker",)))
 
 
 def test_a_step_keeps_its_group_when_a_schedule_is_shrunk(monkeypatch):

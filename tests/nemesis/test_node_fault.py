@@ -14,7 +14,7 @@ from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.fault import Plan
 from capsize.nemesis.faults import choose, fault_from_json
 from capsize.nemesis.schedule import generate_schedule, parse
-from capsize.run.plan.planner import plan_run
+from capsize.test.plan.planner import plan_test
 
 SOURCE = """
 from capsize.nemesis import Node, NodeFault
@@ -88,7 +88,7 @@ def test_what_cannot_be_used_is_told_in_one_line(word: str, told: str) -> None:
 
 def test_a_target_that_is_none_is_told_before_anything_is_started() -> None:
     with pytest.raises(UsageError, match="unknown target 'leadr'; did you mean 'leader'"):
-        plan_run(RunConfig(seed=1, faults=("noises:Lost",)))
+        plan_test(RunConfig(seed=1, faults=("noises:Lost",)))
 
 
 def test_a_misspelt_word_is_still_answered_with_the_nearest() -> None:

@@ -8,10 +8,10 @@ from capsize.errors import UsageError
 from capsize.nemesis.faults import FAULTS, fault_from_json, find
 from capsize.nemesis.parts import PARTS, Combination, fair_combinations
 from capsize.nemesis.scenario import NEEDS
-from capsize.run.scenarios.generated.away import AWAY, TAIL
-from capsize.run.scenarios.generated.meanwhile import MEANWHILE
-from capsize.run.scenarios.generated.then import THEN
-from capsize.run.scenarios.generated.who import WHO
+from capsize.test.scenarios.generated.away import AWAY, TAIL
+from capsize.test.scenarios.generated.meanwhile import MEANWHILE
+from capsize.test.scenarios.generated.then import THEN
+from capsize.test.scenarios.generated.who import WHO
 
 
 def test_each_value_has_a_function_and_a_fair_combination():

@@ -19,8 +19,8 @@ from capsize.nemesis.faults import FAULTS, choose, fault_from_json
 from capsize.nemesis.faults.partition import Partition
 from capsize.nemesis.faults.shaping import Shaping
 from capsize.nemesis.schedule import generate_schedule, parse
-from capsize.run.plan.planner import plan_run
 from capsize.simulator.nemesis.supported import conditions_of
+from capsize.test.plan.planner import plan_test
 
 USUAL = choose(["kill-leader", "partition", "pause-disk"])
 
@@ -162,11 +162,11 @@ from itertools import islice
 from capsize.config import RunConfig
 from capsize.nemesis.faults import FAULTS
 from capsize.nemesis.schedule import SchedulePattern, generate_schedule
-from capsize.run.plan.planner import plan_run
+from capsize.test.plan.planner import plan_test
 for mix in ("overlap", "turns", "storm", "bursts", "swarm"):
     print(generate_schedule(11, tuple(FAULTS.values()), 60, pattern=SchedulePattern(mix=mix, quorum="keep")).to_text())
 for thread in range(3):
-    print(*islice(plan_run(RunConfig(seed=5, faults=("kill",), nodes=5)).workload.requests(thread), 200))
+    print(*islice(plan_test(RunConfig(seed=5, faults=("kill",), nodes=5)).workload.requests(thread), 200))
 """
 
 
@@ -211,7 +211,7 @@ def test_in_turns_the_kinds_that_need_others_before_them_come_last() -> None:
 )
 def test_faults_shift_no_request(words: list[str]) -> None:
     """The requests of a run without any fault, and with these, are the same, thread by thread."""
-    asked = [plan_run(RunConfig(seed=5, faults=tuple(faults), nodes=5)) for faults in (["none"], words)]
+    asked = [plan_test(RunConfig(seed=5, faults=tuple(faults), nodes=5)) for faults in (["none"], words)]
     for thread in range(3):
         first, second = (list(islice(made.workload.requests(thread), 200)) for made in asked)
         assert first == second

@@ -23,7 +23,7 @@ from capsize.nemesis.failpoint import ArmedFailpoint
 from capsize.nemesis.faults.process import Kill
 from capsize.nemesis.schedule import parse
 from capsize.nemesis.trigger import BecomesLeader, LogMatches, TermReaches, Trigger, trigger_from_json
-from capsize.run.plan.planner import plan_run
+from capsize.test.plan.planner import plan_test
 
 pytestmark = pytest.mark.realtime
 
@@ -107,13 +107,13 @@ def test_failpoints_and_hooks_the_system_does_not_have_are_refused_before_anythi
     path = tmp_path / "mine.json"
     path.write_text('{"steps": [{"duration_s": 1, "when": {"failpoint": "after_apend"}, "fault": {"fault": "kill"}}]}')
     with pytest.raises(UsageError, match="did you mean 'after_append'"):
-        plan_run(RunConfig(seed=1, schedule=str(path)))
+        plan_test(RunConfig(seed=1, schedule=str(path)))
     with pytest.raises(Refused, match="crash-before-reply needs failpoints, arm, which the adapter of nats"):
-        plan_run(RunConfig(seed=1, system="nats", faults=("crash-before-reply",)))
+        plan_test(RunConfig(seed=1, system="nats", faults=("crash-before-reply",)))
     for system, why in (("nats", "JetStream chooses"), ("pysyncobj", "PySyncObj changes members only with")):
         lacking = "remove-member needs members, add_member, remove_member, which the adapter of"
         with pytest.raises(Refused, match=rf"{lacking} {system} does not have: {why} .* \(docs/reference/systems.md\)"):
-            plan_run(RunConfig(seed=1, system=system, faults=("remove-member",)))
+            plan_test(RunConfig(seed=1, system=system, faults=("remove-member",)))
 
 
 WAIT_S = 25.0

@@ -8,7 +8,7 @@ from scripted_tests import ScriptedTests
 from capsize.cli import invoke
 from capsize.history import store
 from capsize.history.suite_record import SuiteRecord
-from capsize.run.output.results import write_reports
+from capsize.test.output.results import write_reports
 
 HOSTILE = "<script>alert(1)</script>\u202e'\" onload=x"
 
@@ -18,7 +18,7 @@ def play(root, words, script=None, before=lambda name: None):
     with pytest.MonkeyPatch.context() as patch:
         patch.delenv("GITHUB_STEP_SUMMARY", raising=False)
         ScriptedTests(patch, script).before = before
-        patch.setattr("capsize.suite.runs.write_reports", write_reports)
+        patch.setattr("capsize.run.runs.write_reports", write_reports)
         words += " --faults restart,lost-tail,second-term --backend local --disk plain --workers 1"
         return invoke([*shlex.split(words), "--store", str(root)])
 

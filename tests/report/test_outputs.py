@@ -20,11 +20,11 @@ from capsize.nemesis.schedule import Schedule
 from capsize.report.ci_result import Result
 from capsize.report.github_summary import markdown
 from capsize.report.junit import junit_xml
-from capsize.run import runner
-from capsize.run.plan.facts import OWN_CLIENTS_ONLY
-from capsize.run.plan.planner import CreatedCluster, RunPlan, plan_for_backend
-from capsize.suite.testbeds.simulated import simulated_testbed
-from capsize.suite.trial import read_trial
+from capsize.run.testbeds.simulated import simulated_testbed
+from capsize.run.trial import read_trial
+from capsize.test import runner
+from capsize.test.plan.facts import OWN_CLIENTS_ONLY
+from capsize.test.plan.planner import CreatedCluster, TestPlan, plan_for_backend
 from capsize.workloads import WORKLOADS
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -44,7 +44,7 @@ def play_on(place, monkeypatch):
     def run(*args, **given):
         return runner.run(*args, **given | {"open_backend": place})
 
-    monkeypatch.setattr("capsize.suite.playing.run", run)
+    monkeypatch.setattr("capsize.run.playing.run", run)
 
 
 @pytest.fixture
@@ -53,7 +53,7 @@ def fake(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Path:
     monkeypatch.syspath_prepend(str(ROOT / "tests" / "fakes"))
     from fake_cluster import World, cluster_of  # type: ignore[import-not-found]
 
-    def place(made: RunPlan, label: str) -> CreatedCluster:
+    def place(made: TestPlan, label: str) -> CreatedCluster:
         cluster = cluster_of(World(), made.system, ("processes", "network", "disks"))
         plan_for_backend(made, cluster.backend)
         return CreatedCluster(cluster, "fake: this is a test")
@@ -185,7 +185,7 @@ def test_a_campaign_prints_and_keeps_what_the_schema_says_also_of_what_could_not
 ) -> None:
     works = runner.create_cluster
 
-    def place(made: RunPlan, label: str) -> CreatedCluster:
+    def place(made: TestPlan, label: str) -> CreatedCluster:
         if made.config.seed == 6:
             raise CapsizeError(f"no place today: {HOSTILE}")
         found: CreatedCluster = works(made, label)

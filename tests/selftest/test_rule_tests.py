@@ -19,9 +19,9 @@ from capsize.errors import Refused
 from capsize.history.cluster.scenarios import is_reached
 from capsize.nemesis.rules import RULES, Caught
 from capsize.nemesis.scenario import SCENARIOS
-from capsize.run.origin.provenance import commit
-from capsize.run.plan.setup import Setup
-from capsize.run.runner import run
+from capsize.test.origin.provenance import commit
+from capsize.test.plan.setup import Setup
+from capsize.test.runner import run
 from capsize.trace.packed import open_trace
 
 pytestmark = [pytest.mark.slow, pytest.mark.realtime, pytest.mark.fuse, pytest.mark.timeout(900)]

@@ -6,7 +6,7 @@ import pytest
 
 from capsize.diagnosis.crash_output import SHOWN, ProcessEnd, shortened, signature
 from capsize.history.verdict import Anomaly, Verdict
-from capsize.suite.alarms import anomaly_names
+from capsize.run.alarms import anomaly_names
 
 ABORTED, FAILED, SEGFAULT, HUNG = ProcessEnd(-6), ProcessEnd(1), ProcessEnd(-11), ProcessEnd(timeout_s=20)
 GO_STACK = """

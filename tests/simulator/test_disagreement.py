@@ -13,11 +13,11 @@ from capsize.diagnosis.disagreement import Applied, Leadership, Loss, Reports, w
 from capsize.diagnosis.elections import Candidacy
 from capsize.history.verdict import Axis
 from capsize.nemesis.schedule import parse
+from capsize.run.testbeds.simulated import SimulatedCore, open_core, words_for
 from capsize.simulator.batch import SideBySide
 from capsize.simulator.checks.checkers import check_simulation
 from capsize.simulator.run import Run
 from capsize.simulator.settings import Load, Settings
-from capsize.suite.testbeds.simulated import SimulatedCore, open_core, words_for
 
 CORE = f"{sys.executable} {Path(__file__).parents[1] / 'fakes' / 'sloppy_core.py'}"
 POWER = [{"at_s": 0.9, "duration_s": 5, "fault": {"fault": "slow-disk", "target": "all"}}]

@@ -11,12 +11,12 @@ from primary_core import HELLO, Primary
 from capsize.nemesis.schedule import Schedule, parse
 from capsize.report.html.page import write_html
 from capsize.report.html.timeline.faults import fault_rows
+from capsize.run.testbeds import simulated_store
 from capsize.simulator.batch import SideBySide
 from capsize.simulator.checks.checkers import evidence_of
 from capsize.simulator.drivers.core import about_from
 from capsize.simulator.run import Run
 from capsize.simulator.settings import Load, Settings
-from capsize.suite.testbeds import simulated_store
 
 ABOUT = about_from({**HELLO, "requests": ["read", "write", "members"]})
 STEPS: list[dict[str, Any]] = [

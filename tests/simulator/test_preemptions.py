@@ -13,11 +13,11 @@ from racy_core import HARMLESS, RACE
 
 from capsize.nemesis.faults.preemption import Preempt
 from capsize.nemesis.schedule import parse
+from capsize.run.testbeds.simulated import SimulatedCore, close, driver
+from capsize.run.trial import Trial
 from capsize.simulator.batch import SideBySide
 from capsize.simulator.drivers.core import About
 from capsize.simulator.generator import generate_run, words_for
-from capsize.suite.testbeds.simulated import SimulatedCore, close, driver
-from capsize.suite.trial import Trial
 
 OPTIONS = {"nodes": 1, "time_limit_s": 1.0, "options": {}, "load": {"clients": 4, "rate": 100.0}}
 

@@ -6,8 +6,8 @@ import pytest
 
 from capsize.cli import invoke
 from capsize.errors import UsageError
+from capsize.run.testbeds.simulated import simulated_testbed
 from capsize.simulator.generator import FIRST_QUIRK_SEED
-from capsize.suite.testbeds.simulated import simulated_testbed
 
 SEEDS = range(FIRST_QUIRK_SEED - 20, FIRST_QUIRK_SEED + 100)
 

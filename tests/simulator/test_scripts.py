@@ -10,13 +10,13 @@ import pytest
 
 from capsize.cli import invoke
 from capsize.errors import UsageError
+from capsize.run.testbeds.scripts import load_scripts, plain_trials, played, promising, trials_of
+from capsize.run.testbeds.simulated import SimulatedCore, close, driver, simulated_testbed
+from capsize.run.trial import Trial
 from capsize.simulator.scripts.parser import OLD_NAMES, all_scripts, own_scripts, parse
 from capsize.simulator.scripts.player import Scripted
 from capsize.simulator.scripts.single_faults import SYNC_FAILS
 from capsize.simulator.world import World
-from capsize.suite.testbeds.scripts import load_scripts, plain_trials, played, promising, trials_of
-from capsize.suite.testbeds.simulated import SimulatedCore, close, driver, simulated_testbed
-from capsize.suite.trial import Trial
 
 
 def core(*mutants: str, **settings: str) -> SimulatedCore:

@@ -44,8 +44,8 @@ import sys
 from dataclasses import replace
 from capsize.cluster.hook_table import HOOK_TABLE
 HOOK_TABLE.update({name: replace(row, timeout_s=2.0) for name, row in HOOK_TABLE.items() if row.timeout_s})
-import capsize.run.cluster_run
-capsize.run.cluster_run.READY_S = 6.0
+import capsize.test.running
+capsize.test.running.READY_S = 6.0
 from capsize.cli import main
 main()
 """

@@ -15,7 +15,7 @@ from capsize.history import store
 from capsize.nemesis.schedule import parse
 from capsize.report.serve.confined import Confined
 from capsize.report.serve.hunts import hunt_page
-from capsize.suite.trial import read_trial
+from capsize.run.trial import read_trial
 from capsize.version import __version__
 
 pytestmark = pytest.mark.slow

@@ -17,7 +17,7 @@ from capsize.errors import CapsizeError
 from capsize.history.operation import Invocation
 from capsize.history.verdict import Axis
 from capsize.nemesis.schedule import parse
-from capsize.run.plan.planner import CreatedCluster, RunPlan, plan_run
+from capsize.test.plan.planner import CreatedCluster, TestPlan, plan_test
 from capsize.testing import ClusterUnderTest, NotLanded
 
 pytestmark = pytest.mark.realtime
@@ -35,7 +35,7 @@ def cluster(world: World, tmp_path: Path) -> Iterator[ClusterUnderTest]:
     )
     under_test = ClusterUnderTest(config, tmp_path, repeat="pytest test_it.py")
 
-    def place(made: RunPlan, label: str) -> CreatedCluster:
+    def place(made: TestPlan, label: str) -> CreatedCluster:
         return CreatedCluster(cluster_of(world, made.system), "fake: this is a test")
 
     under_test.open(place)
@@ -66,7 +66,7 @@ def test_checking_the_run_of_a_test_again_gives_its_verdict(cluster: ClusterUnde
 @pytest.mark.slow
 def test_follow_injects_the_faults_of_a_run_with_the_same_seed(cluster: ClusterUnderTest) -> None:
     config = replace(cluster.session.config, faults=("kill:long",), time_limit_s=6.0)
-    (planned,) = plan_run(config).schedule.steps
+    (planned,) = plan_test(config).schedule.steps
     cluster.nemesis.follow(6, "kill:long")
     (step,) = parse((cluster.folder / "schedule.json").read_text(), where="test").steps
     assert (step.fault, step.quorum) == (planned.fault, "keep")

@@ -15,7 +15,7 @@ import pytest
 from retry import Inconclusive, expect_verdict
 
 import capsize.testing.fixture  # numpy can be imported once in a process: before the runs inside this one  # noqa: F401
-from capsize.run.scenarios.manual_nemesis import UNTIL_HEALED_S
+from capsize.test.scenarios.manual_nemesis import UNTIL_HEALED_S
 
 pytest_plugins = ["pytester"]
 

@@ -28,7 +28,7 @@ def compare_with_others(
 ) -> Iterator[Invocation]:
     """Yield the requests of a thread. `drafts` returns what a thread generates, always the same.
 
-    The values of others are their latest ones if all clients are in step, as `capsize.run.clients.pace` keeps them.
+    The values of others are their latest ones if all clients are in step, as `capsize.test.clients.pace` keeps them.
     """
     latest: dict[Value, Value] = {}
     others = map(drafts, workload.other_writers(thread)[:OTHERS])

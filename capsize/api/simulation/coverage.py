@@ -3,9 +3,9 @@
 from collections.abc import Generator, Sequence
 from contextlib import contextmanager
 
+from capsize.run.testbeds.simulated import SimulatedCore, close
+from capsize.run.trial import Trial, TrialResult
 from capsize.simulator.coverage.counters import Counters, collect_counters
-from capsize.suite.testbeds.simulated import SimulatedCore, close
-from capsize.suite.trial import Trial, TrialResult
 
 
 @contextmanager

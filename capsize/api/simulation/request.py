@@ -14,10 +14,10 @@ from capsize.config import check_between, parse_options
 from capsize.credentials import refuse_masked
 from capsize.errors import UsageError
 from capsize.raft.mutants import UnknownMutant, find
+from capsize.run.testbeds.scripts import in_turn, load_scripts, names_file, playable_scripts, trials_of
+from capsize.run.testbeds.simulated import SimulatedCore, simulated_testbed
+from capsize.run.trial import ScriptTrial, Trial, read_trial
 from capsize.simulator.nemesis.supported import load as load_schedule
-from capsize.suite.testbeds.scripts import in_turn, load_scripts, names_file, playable_scripts, trials_of
-from capsize.suite.testbeds.simulated import SimulatedCore, simulated_testbed
-from capsize.suite.trial import ScriptTrial, Trial, read_trial
 
 REFERENCE = "raft"
 """The value of `core` that stands for the reference Raft."""
@@ -76,7 +76,7 @@ class Request:
         given["faults"] = None if self.faults is None else parse_faults(self.faults)
         if not self.system:
             return simulated_testbed(self.core, fixed=settings, **given)
-        from capsize.suite.testbeds.library import simulated_library
+        from capsize.run.testbeds.library import simulated_library
 
         own = {name: value for name, value in settings.items() if name in load(self.system).options}
         fixed = {name: value for name, value in settings.items() if name not in own}

@@ -9,8 +9,8 @@ from capsize.diagnosis.catalog import anomaly_name
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict, validity_name
 from capsize.hunt.never_succeeded import NeverSucceeded
 from capsize.report.ci_result import Result
-from capsize.suite.testbeds.diagnosed import Diagnosed
-from capsize.suite.trial import ScriptTrial, Trial, TrialResult
+from capsize.run.testbeds.diagnosed import Diagnosed
+from capsize.run.trial import ScriptTrial, Trial, TrialResult
 from capsize.text.formatting import count
 from capsize.text.wrapping import wrapped
 

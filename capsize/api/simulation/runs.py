@@ -29,18 +29,18 @@ from capsize.diagnosis.catalog import anomaly_name
 from capsize.errors import CapsizeError, UsageError
 from capsize.history.output_files import Output
 from capsize.history.store import link_latest, make_folder, make_store, new_folder, read_json
-from capsize.run.interrupts import EndedEarly, Interrupted, interruptible
-from capsize.simulator.coverage.summary import Coverage
-from capsize.suite.in_order import in_groups
-from capsize.suite.testbeds.fingerprint import why_gone
-from capsize.suite.testbeds.simulated import (
+from capsize.run.in_order import in_groups
+from capsize.run.testbeds.fingerprint import why_gone
+from capsize.run.testbeds.simulated import (
     DEPENDS_ON_IDS,
     SimulatedCore,
     close,
     show_driver_stderr,
 )
-from capsize.suite.trial import TRIAL, Trial, TrialResult, read_trial
-from capsize.suite.workers import InProcess, open_workers
+from capsize.run.trial import TRIAL, Trial, TrialResult, read_trial
+from capsize.run.workers import InProcess, open_workers
+from capsize.simulator.coverage.summary import Coverage
+from capsize.test.interrupts import EndedEarly, Interrupted, interruptible
 from capsize.text.formatting import count
 
 RUNS = "simulate"

@@ -28,9 +28,9 @@ from capsize.finding.sources import read_finding
 from capsize.history import store as files
 from capsize.masking import add_choices, masked
 from capsize.report.serve.disk_pages import refresh_index
-from capsize.run.interrupts import interruptible
-from capsize.run.plan.upgrade import option_value
-from capsize.suite.workers import open_workers
+from capsize.run.workers import open_workers
+from capsize.test.interrupts import interruptible
+from capsize.test.plan.upgrade import option_value
 
 RUNS = "bisect"
 MEMORY = "bisect.json"

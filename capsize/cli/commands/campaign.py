@@ -21,16 +21,16 @@ from capsize.config import DEFAULT, DEFAULT_RUNS, RunConfig
 from capsize.errors import CapsizeError
 from capsize.history.suite_record import SuiteRecord
 from capsize.history.verdict import most_severe_code
-from capsize.suite.campaign import CampaignFile, RunOutcome, matrix, options_of, replace_unusable_workloads
-from capsize.suite.conclusion import FinishedRun
-from capsize.suite.family_table import FamilyRow, count_families
-from capsize.suite.next_step import longer_command
-from capsize.suite.playing import PlayTest
-from capsize.suite.preparation import Preparation
-from capsize.suite.runs import Runs
-from capsize.suite.selection import Selection
-from capsize.suite.suite import Suite
-from capsize.suite.workers import open_workers
+from capsize.run.campaign import CampaignFile, RunOutcome, matrix, options_of, replace_unusable_workloads
+from capsize.run.conclusion import FinishedRun
+from capsize.run.family_table import FamilyRow, count_families
+from capsize.run.next_step import longer_command
+from capsize.run.playing import PlayTest
+from capsize.run.preparation import Preparation
+from capsize.run.runs import Runs
+from capsize.run.selection import Selection
+from capsize.run.supply import Suite
+from capsize.run.workers import open_workers
 
 VARIED = ("workload", "concurrency", "rate")
 """What differs between the runs of a campaign if the user names neither it nor the faults."""

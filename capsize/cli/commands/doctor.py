@@ -20,8 +20,8 @@ from capsize.doctor.check_result import CheckResult
 from capsize.doctor.examination import NAMES, Examination, examine
 from capsize.doctor.gains import WITH_STATUS
 from capsize.errors import UsageError, no_such
-from capsize.run.plan.missing_hooks import is_users_own, quoted
-from capsize.run.plan.planner import prepare_system
+from capsize.test.plan.missing_hooks import is_users_own, quoted
+from capsize.test.plan.planner import prepare_system
 from capsize.text.formatting import count as counted_as
 from capsize.text.formatting import terminal_line
 from capsize.workloads import WORKLOADS, Workload

@@ -33,16 +33,16 @@ from capsize.hunt.supply import Limits, run_hunt
 from capsize.nemesis.faults.preemption import Preempt
 from capsize.report.serve.disk_pages import write_index
 from capsize.report.stored_run import StoredRun
-from capsize.run.interrupts import interruptible
-from capsize.run.plan.planner import prepare_system
-from capsize.run.plan.upgrade import blaming_then, make_upgraded
-from capsize.suite.generator.space import Space
-from capsize.suite.generator.turns import TestGenerator
-from capsize.suite.playing import PlayTest
-from capsize.suite.testbeds.library import library_for_hunt
-from capsize.suite.testbeds.simulated import DEPENDS_ON_IDS, SimulatedCore, simulated_testbed
-from capsize.suite.workers import open_workers
-from capsize.suite.workload_check import describe, find_unusable
+from capsize.run.generator.space import Space
+from capsize.run.generator.turns import TestGenerator
+from capsize.run.playing import PlayTest
+from capsize.run.testbeds.library import library_for_hunt
+from capsize.run.testbeds.simulated import DEPENDS_ON_IDS, SimulatedCore, simulated_testbed
+from capsize.run.workers import open_workers
+from capsize.run.workload_check import describe, find_unusable
+from capsize.test.interrupts import interruptible
+from capsize.test.plan.planner import prepare_system
+from capsize.test.plan.upgrade import blaming_then, make_upgraded
 from capsize.text.formatting import count
 from capsize.text.progress_lines import backend_line, left_out_line
 

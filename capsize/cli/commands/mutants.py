@@ -12,10 +12,10 @@ import click
 from capsize.cli import options
 from capsize.errors import UsageError, no_such
 from capsize.raft.mutants import catalogue, find
-from capsize.run.origin.provenance import commit
+from capsize.run.workers import open_workers
 from capsize.selftest.simulated_score import CLEAN, SimulatedScore, all_names, directed_words, score
 from capsize.simulator.scripts.parser import all_scripts, named_script
-from capsize.suite.workers import open_workers
+from capsize.test.origin.provenance import commit
 
 BACKENDS = ("docker", "local")
 

@@ -23,7 +23,7 @@ from capsize.finding.replay_output import replay_as_data, replay_as_text
 from capsize.finding.sources import leading_anomaly
 from capsize.finding.stored_run import finding_to_repeat
 from capsize.history import store as files
-from capsize.suite.alarms import anomaly_names
+from capsize.run.alarms import anomaly_names
 
 
 @click.command("replay")

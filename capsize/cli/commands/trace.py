@@ -83,10 +83,10 @@ def _recorded(folder: Path) -> tuple[Sequence[TraceEvent], str]:
 
 def _played(name: str) -> tuple[Sequence[TraceEvent], list[tuple[int, int]]]:
     """Return the events of a script on the reference Raft without bugs, and index and term of the script's commands."""
+    from capsize.run.testbeds.scripts import plain_trials, played
+    from capsize.run.testbeds.simulated import simulated_testbed
     from capsize.simulator.drivers.reference import WORD
     from capsize.simulator.scripts.parser import named_script
-    from capsize.suite.testbeds.scripts import plain_trials, played
-    from capsize.suite.testbeds.simulated import simulated_testbed
 
     script = named_script(name, "--script")
     testbed = simulated_testbed(WORD, fixed={"pre_vote": "true"})  # no terms without a leader

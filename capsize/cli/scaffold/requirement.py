@@ -6,7 +6,7 @@ from pathlib import Path
 from urllib.parse import unquote
 
 from capsize.credentials import without_credentials
-from capsize.run.origin.checkout import ask_git
+from capsize.test.origin.checkout import ask_git
 
 FILL_IN = "https://WHERE-CAPSIZE-IS/capsize"
 """Stands for an unknown repository. The name alone will not do: on PyPI, that could be a stranger's package."""

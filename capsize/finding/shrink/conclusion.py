@@ -13,7 +13,7 @@ from capsize.finding.rate import Tally
 from capsize.finding.reproducer import RealReproducer
 from capsize.finding.shrink.search import Search, controls_of
 from capsize.finding.shrink.tries import Purpose, Try, tally_of
-from capsize.suite.candidate import Candidate
+from capsize.run.candidate import Candidate
 from capsize.version import __version__
 
 MIN_HISTORIES = 3

@@ -7,7 +7,7 @@ from capsize.errors import CapsizeError, UsageError
 from capsize.finding.file import Finding
 from capsize.finding.sources import read_finding
 from capsize.history.output_files import Output
-from capsize.run.origin.program_files import is_finding
+from capsize.test.origin.program_files import is_finding
 
 MAX_FILES = 1000
 

@@ -16,7 +16,7 @@ from capsize.nemesis.faults.process import Kill
 from capsize.nemesis.schedule import Step, by_time
 from capsize.nemesis.target import is_one_node
 from capsize.nemesis.trigger import Failpoint, Serving
-from capsize.suite.candidate import Candidate, is_scenario
+from capsize.run.candidate import Candidate, is_scenario
 
 LEAD_S = 1.0
 """Load before the first fault."""

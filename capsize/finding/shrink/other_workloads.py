@@ -4,7 +4,7 @@ from collections.abc import Collection
 from dataclasses import replace
 
 from capsize.config import RunConfig
-from capsize.run.plan.facts import list_default_workloads, workload_of
+from capsize.test.plan.facts import list_default_workloads, workload_of
 
 
 def other_workloads(config: RunConfig, witness: Collection[str]) -> list[str]:

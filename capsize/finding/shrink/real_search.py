@@ -15,11 +15,11 @@ from capsize.finding.shrink.tries import PlannedTry, Purpose, Try, TryLog
 from capsize.finding.sources import schedule_of
 from capsize.history.suite_record import Result
 from capsize.report.stored_run import StoredRun
-from capsize.run.runner import Finished
-from capsize.suite.loop import Job
-from capsize.suite.playing import PlayTest
-from capsize.suite.result import TestResult
-from capsize.suite.test import Test
+from capsize.run.loop import Job
+from capsize.run.playing import PlayTest
+from capsize.run.result import TestResult
+from capsize.run.test import Test
+from capsize.test.runner import Finished
 
 
 @dataclass(slots=True, eq=False)

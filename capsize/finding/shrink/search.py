@@ -20,7 +20,7 @@ from capsize.finding.shrink.standing import RELIABLE, Standing, simplest_of_the_
 from capsize.finding.shrink.strategies import Strategies
 from capsize.finding.shrink.suspects import MAX_KINDS
 from capsize.finding.shrink.tries import PlannedTry, Purpose, Try, TryLog, tally_of
-from capsize.suite.candidate import Candidate
+from capsize.run.candidate import Candidate
 
 FRESH_TRIES = 10
 CONTROL_TRIES = 3

@@ -21,13 +21,13 @@ from capsize.finding.sources import finding_of_run
 from capsize.finding.time_limit import time_limit
 from capsize.history import store
 from capsize.history.suite_record import Result
-from capsize.run.interrupts import EndedEarly, Interruption
-from capsize.run.origin.provenance import commit
-from capsize.suite.loop import play
-from capsize.suite.playing import PlayTest
-from capsize.suite.result import TestResult
-from capsize.suite.testbeds.simulated import close_drivers
-from capsize.suite.workers import Workers
+from capsize.run.loop import play
+from capsize.run.playing import PlayTest
+from capsize.run.result import TestResult
+from capsize.run.testbeds.simulated import close_drivers
+from capsize.run.workers import Workers
+from capsize.test.interrupts import EndedEarly, Interruption
+from capsize.test.origin.provenance import commit
 from capsize.text.formatting import count
 from capsize.text.progress_lines import warning
 from capsize.version import __version__

@@ -13,9 +13,9 @@ from capsize.finding.outcome import are_related
 from capsize.finding.rate import ENOUGH_FAILURES, Tally
 from capsize.finding.reproducer import SimulatedReproducer
 from capsize.finding.shrink.destination import Destination
-from capsize.suite.testbeds.simulated import SimulatedCore
-from capsize.suite.trial import Trial
-from capsize.suite.workers import Workers
+from capsize.run.testbeds.simulated import SimulatedCore
+from capsize.run.trial import Trial
+from capsize.run.workers import Workers
 
 RATE_FIRST = 0.3
 """Up to this share of the time goes to the rate before shrinking begins. A small trial alone confirms no fix."""

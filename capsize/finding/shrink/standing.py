@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from capsize.finding.outcome import Outcome
 from capsize.finding.shrink.tries import Try
 from capsize.nemesis.crash_points.steps import chooses_point, named_point
-from capsize.suite.candidate import Candidate
+from capsize.run.candidate import Candidate
 
 AS_GOOD = 0.5
 """A few tries cannot tell rates apart that differ by less than this factor. The simpler candidate wins then."""

@@ -12,7 +12,7 @@ from capsize.finding.shrink.standing import RELIABLE, Standing, simplest_of_the_
 from capsize.finding.shrink.suspects import MAX_KINDS, Suspects
 from capsize.finding.shrink.tries import Try
 from capsize.nemesis.crash_points.steps import chooses_point
-from capsize.suite.candidate import Candidate
+from capsize.run.candidate import Candidate
 
 CONTENDER_TRIES = 3
 """A candidate that failed once gets this many tries to fail again."""

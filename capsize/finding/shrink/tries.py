@@ -11,7 +11,7 @@ from capsize.errors import UsageError
 from capsize.finding.outcome import Outcome
 from capsize.finding.rate import Tally
 from capsize.history import store
-from capsize.suite.candidate import Candidate
+from capsize.run.candidate import Candidate
 
 FILE = "shrink.json"
 

@@ -12,11 +12,11 @@ from capsize.analysis.analyze import check_stored_run
 from capsize.cli import invoke
 from capsize.errors import StoreError
 from capsize.history.verdict import Verdict
+from capsize.run.alarms import anomaly_names
+from capsize.run.testbeds.scripts import plain_trials
+from capsize.run.testbeds.simulated import close, simulated_testbed
+from capsize.run.trial import Trial
 from capsize.simulator.scripts.parser import named_script
-from capsize.suite.alarms import anomaly_names
-from capsize.suite.testbeds.scripts import plain_trials
-from capsize.suite.testbeds.simulated import close, simulated_testbed
-from capsize.suite.trial import Trial
 
 TESTS = Path(__file__).parents[2]
 CORE = """

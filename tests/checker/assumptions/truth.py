@@ -26,10 +26,10 @@ from capsize.history.operation import Operation
 from capsize.history.verdict import Verdict
 from capsize.raft.applying import Applying
 from capsize.raft.state_machine import StateMachine
+from capsize.run.testbeds.simulated import simulated_testbed
 from capsize.simulator.batch import SideBySide
 from capsize.simulator.clients import Clients
 from capsize.simulator.drivers.reference import ReferenceRaft
-from capsize.suite.testbeds.simulated import simulated_testbed
 
 Executed = tuple[tuple[str, bool], ...]
 """The requests on one key in the order of their execution, each with whether it wrote."""

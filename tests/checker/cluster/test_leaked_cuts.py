@@ -13,8 +13,8 @@ from capsize.checker.cluster.trouble import list_troubles, trouble_between
 from capsize.config import RunConfig
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.verdict import Axis, merge
-from capsize.run.plan.setup import Setup
-from capsize.run.runner import run
+from capsize.test.plan.setup import Setup
+from capsize.test.runner import run
 
 SEEN = [line(25, "proxy-bypassed", reason="the nodes talk past the proxy")]
 PROBED = fault("partition", "n2", 25, 26, landed=False, bypassed_ports=["raft"])

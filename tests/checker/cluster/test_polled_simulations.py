@@ -9,10 +9,10 @@ from capsize.cluster.cluster import Poll
 from capsize.cluster.system import NodeStatus
 from capsize.history.columns import History
 from capsize.raft.quirks import catalogue
-from capsize.run.monitors.status_poller import POLL_S, StatusPoller
+from capsize.run.testbeds.simulated import simulated_testbed
 from capsize.simulator.batch import SideBySide
 from capsize.simulator.drivers.reference import ReferenceRaft
-from capsize.suite.testbeds.simulated import simulated_testbed
+from capsize.test.monitors.status_poller import POLL_S, StatusPoller
 
 pytestmark = pytest.mark.slow
 FIELDS = ("node", "role", "term", "vote", "leader", "commit_index", "applied_index", "last_index", "base_index")

@@ -16,8 +16,8 @@ from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.recorder import Recorder
 from capsize.history.verdict import Axis, Verdict
-from capsize.run.evidence import replicas as compared
-from capsize.run.evidence.replicas import compare_replicas
+from capsize.test.evidence import replicas as compared
+from capsize.test.evidence.replicas import compare_replicas
 
 
 def judged(**states: tuple[int, object]) -> Verdict:

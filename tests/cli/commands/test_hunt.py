@@ -15,7 +15,7 @@ from capsize.cli import invoke
 from capsize.cluster.backends.run_manifest import ProcessIdentity, RunManifest
 from capsize.config import RunConfig
 from capsize.errors import UsageError
-from capsize.suite.workers.processes import Processes
+from capsize.run.workers.processes import Processes
 
 SIMULATED = ["hunt", "--backend", "simulator", "--seed", "5"]
 
@@ -55,7 +55,7 @@ def test_a_planted_bug_is_found_made_small_written_up_and_repeated(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("capsize.suite.testbeds.simulated_shrinker.MAX_TRIES", 10)
+    monkeypatch.setattr("capsize.run.testbeds.simulated_shrinker.MAX_TRIES", 10)
     words = ["hunt", "--backend", "simulator", "--opt", "mutant=quorum.minority", "--runs", "2", "--json"]
     for seed in range(5, 15):  # most runs show this bug
         code = invoke([*words, "--seed", str(seed), "--store", f"store-{seed}"])

@@ -18,7 +18,7 @@ from capsize.finding.reproducer import RealReproducer
 from capsize.finding.sources import read_finding
 from capsize.hunt.folder import choose_folder
 from capsize.nemesis.schedule import Schedule
-from capsize.suite.testbeds.simulated import close_drivers
+from capsize.run.testbeds.simulated import close_drivers
 
 URL = "db://hunter2@local"
 PRIMARY = (Path(__file__).parents[2] / "fakes" / "primary_core.py").read_text()

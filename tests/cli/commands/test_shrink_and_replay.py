@@ -43,7 +43,7 @@ def shrink_until_frequent(folder):
 @pytest.mark.long
 def test_a_simulated_failure_takes_the_same_way(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("capsize.suite.testbeds.simulated_shrinker.MAX_TRIES", 10)
+    monkeypatch.setattr("capsize.run.testbeds.simulated_shrinker.MAX_TRIES", 10)
     trial = TOP / "tests" / "golden" / "trials" / "vote.no_fsync.json"
     assert invoke(["simulate", "--trial", str(trial), "--store", "store"]) == 1
     assert invoke(["shrink", "store/latest", "--out", "tests/bug.json"]) == 0

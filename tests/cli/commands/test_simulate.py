@@ -15,8 +15,8 @@ from capsize.api.simulation.results import Results
 from capsize.cli import invoke
 from capsize.history.verdict import Validity, Verdict
 from capsize.nemesis.schedule import Schedule, parse
-from capsize.suite.testbeds.simulated import simulated_testbed
-from capsize.suite.trial import Reason, Trial, TrialResult, read_trial
+from capsize.run.testbeds.simulated import simulated_testbed
+from capsize.run.trial import Reason, Trial, TrialResult, read_trial
 
 STORED = Path(__file__).parents[2] / "golden" / "trials"
 OWN = Path(__file__).with_name("trials")

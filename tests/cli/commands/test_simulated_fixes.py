@@ -15,8 +15,8 @@ from capsize.finding.reproducer import SimulatedReproducer
 from capsize.finding.sources import read_finding
 from capsize.hunt.session import Hunt
 from capsize.hunt.supply import Limits, run_hunt
-from capsize.suite.testbeds.scripts import load_scripts, trials_of
-from capsize.suite.testbeds.simulated import close_drivers, simulated_testbed
+from capsize.run.testbeds.scripts import load_scripts, trials_of
+from capsize.run.testbeds.simulated import close_drivers, simulated_testbed
 
 pytestmark = pytest.mark.slow
 
@@ -95,9 +95,9 @@ def test_a_driver_that_refuses_all_reads_is_not_fixed(path):
 
 def test_a_change_outside_the_fingerprint_is_proved_by_the_trial_or_declared(path, monkeypatch):
     known = read_finding(path).fingerprint
-    monkeypatch.setattr("capsize.suite.testbeds.fingerprint.fingerprint_of_command", lambda command: known)
+    monkeypatch.setattr("capsize.run.testbeds.fingerprint.fingerprint_of_command", lambda command: known)
     assert replay_with(SOUND).is_valid
-    monkeypatch.setattr("capsize.suite.testbeds.fingerprint.digest", lambda: "a later capsize")
+    monkeypatch.setattr("capsize.run.testbeds.fingerprint.digest", lambda: "a later capsize")
     assert "--changed" in replay_with(SOUND).because[1]
     assert invoke(["replay", "tests", "--changed", "--workers", "1"]) == 0
 

@@ -16,8 +16,8 @@ from capsize.cluster.backends.local import LocalBackend
 from capsize.cluster.backends.run_manifest import run_manifests
 from capsize.config import RunConfig
 from capsize.errors import BackendError, UsageError
-from capsize.run.plan.planner import create_cluster, plan_run
-from capsize.suite.preparation import Preparation
+from capsize.run.preparation import Preparation
+from capsize.test.plan.planner import create_cluster, plan_test
 
 NOWHERE = "unix:///nowhere/docker.sock"
 VERSION = {"Version": "28.3.0", "ApiVersion": "1.51", "MinAPIVersion": "1.24", "Os": "linux", "Arch": "amd64"}
@@ -165,14 +165,16 @@ def test_an_engine_that_cannot_make_nodes_is_replaced_unless_it_was_asked_for_by
     monkeypatch.setenv("XDG_RUNTIME_DIR", str(tmp_path))
     engine.answers |= {"containers/json": [], "networks": [], "volumes": {"Volumes": []}}  # for the clean-up
     asked = RunConfig(seed=1, nodes=1, system="raft", faults=(), disk="plain")
-    place = create_cluster(plan_run(asked), "test-instead")
+    place = create_cluster(plan_test(asked), "test-instead")
     try:
         assert place.cluster.backend.name == "local"
         assert "cannot create 1 nodes" in place.why
     finally:
         place.cluster.destroy()
     with pytest.raises(BackendError, match="cannot create 1 nodes"):
-        create_cluster(plan_run(RunConfig(seed=1, nodes=1, system="raft", faults=(), backend="docker")), "test-instead")
+        create_cluster(
+            plan_test(RunConfig(seed=1, nodes=1, system="raft", faults=(), backend="docker")), "test-instead"
+        )
     assert list((tmp_path / "capsize").iterdir()) == []
     assert "test-instead" not in [manifest.label for manifest in run_manifests()]
 
@@ -204,7 +206,7 @@ def test_without_a_registry_the_backend_is_decided_once_in_one_short_line(
     configs = [RunConfig(seed=seed, nodes=1, faults=(), disk="plain") for seed in range(3)]
     problem = f"debian:bookworm-slim cannot be pulled ({reason}); `make image-base` builds it"
     assert where(configs) == f"local: cannot build the node image: {problem}"
-    created = create_cluster(plan_run(configs[1]), "test-decided")
+    created = create_cluster(plan_test(configs[1]), "test-decided")
     created.cluster.destroy()
     assert (created.cluster.backend.name, created.why) == ("local", where(configs))
     assert engine.pulls == pulls

@@ -21,7 +21,7 @@ from capsize.nemesis.executor import Nemesis
 from capsize.nemesis.faults.composite.hand_over import hand_over
 from capsize.nemesis.faults.partition import Partition
 from capsize.nemesis.schedule import Schedule, Step
-from capsize.run.monitors.proxy_check import bypass_warning
+from capsize.test.monitors.proxy_check import bypass_warning
 from capsize.waiter import Waiter
 
 pytestmark = [pytest.mark.slow, pytest.mark.realtime, pytest.mark.skipif(sys.platform != "linux", reason="sock_diag")]

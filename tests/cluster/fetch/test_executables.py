@@ -11,7 +11,7 @@ from capsize.cluster.fetch.executables import why_unfit
 from capsize.cluster.fetch.platforms import Platform, nodes_platform
 from capsize.cluster.systems.etcd import Etcd
 from capsize.errors import AdapterError
-from capsize.run.plan.planner import prepare_system
+from capsize.test.plan.planner import prepare_system
 
 
 def elf(machine: int) -> bytes:

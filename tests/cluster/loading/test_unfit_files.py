@@ -11,7 +11,7 @@ from capsize.cluster.backends.choose import prepared_backend
 from capsize.cluster.fetch.platforms import fetch_for, this_machine
 from capsize.cluster.loading.find import make
 from capsize.errors import AdapterError
-from capsize.run.plan.planner import prepare_system
+from capsize.test.plan.planner import prepare_system
 
 pytestmark = pytest.mark.skipif(
     sys.platform != "linux" or not this_machine().glibc, reason="needs a program with glibc"

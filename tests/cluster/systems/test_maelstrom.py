@@ -34,7 +34,7 @@ from capsize.errors import AdapterError, DefiniteError, Refused, UsageError
 from capsize.history.operation import Invocation
 from capsize.nemesis.cluster_admin import ClusterAdmin
 from capsize.nemesis.trigger import BecomesLeader
-from capsize.run.plan.planner import RunPlan, plan_for_running_servers, plan_run
+from capsize.test.plan.planner import TestPlan, plan_for_running_servers, plan_test
 
 SAY = """
 import json, sys
@@ -418,7 +418,7 @@ def left_running(label: str) -> list[str]:
 
 def test_transfers_are_refused_at_once_for_maelstroms_transactions_add_nothing_up() -> None:
     with pytest.raises(Refused, match="--workload: bank needs incr, which maelstrom lacks"):
-        plan_run(RunConfig(seed=1, system="maelstrom", workload="bank", options={"bin": "echo"}))
+        plan_test(RunConfig(seed=1, system="maelstrom", workload="bank", options={"bin": "echo"}))
 
 
 def test_what_is_no_program_is_refused_before_anything_is_started(tmp_path: Path) -> None:
@@ -449,12 +449,12 @@ class Said(Maelstrom):
         return self.states
 
 
-def plan_of(system: Maelstrom, *faults: str) -> RunPlan:
-    plan = plan_run(RunConfig(seed=3, system="maelstrom", options={"bin": "cat"}, faults=faults, backend="local"))
+def plan_of(system: Maelstrom, *faults: str) -> TestPlan:
+    plan = plan_test(RunConfig(seed=3, system="maelstrom", options={"bin": "cat"}, faults=faults, backend="local"))
     return replace(plan, system=system)
 
 
-def when_ready(plan: RunPlan) -> RunPlan:
+def when_ready(plan: TestPlan) -> TestPlan:
     return plan_for_running_servers(plan, cluster_of(World(), plan.system))
 
 

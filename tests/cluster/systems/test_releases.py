@@ -8,9 +8,9 @@ import pytest
 from capsize.cluster.loading.find import make
 from capsize.config import RunConfig
 from capsize.errors import AdapterError, Refused, UsageError
-from capsize.run.plan.facts import supports_workload
-from capsize.run.plan.planner import plan_run
-from capsize.run.plan.settings import generate_settings
+from capsize.test.plan.facts import supports_workload
+from capsize.test.plan.planner import plan_test
+from capsize.test.plan.settings import generate_settings
 
 
 @pytest.mark.parametrize(
@@ -27,8 +27,8 @@ def test_longer_timeouts_make_longer_elections(name: str, options: dict[str, str
 
 def test_slow_elections_get_brisk_faults_only_if_the_run_may_last() -> None:
     slow = {"seed": 1, "system": "etcd", "options": {"election_ms": "20000"}}
-    assert plan_run(RunConfig(**slow)).config.pattern.mix == "brisk"
-    assert plan_run(RunConfig(**slow, time_limit_s=31)).config.pattern.mix == "turns"
+    assert plan_test(RunConfig(**slow)).config.pattern.mix == "brisk"
+    assert plan_test(RunConfig(**slow, time_limit_s=31)).config.pattern.mix == "turns"
 
 
 @pytest.mark.parametrize("programs", [("etcd", "etcdutl"), ("etcd",)])
@@ -91,8 +91,8 @@ def test_nats_2_10_says_what_it_cannot_test() -> None:
         for v in ("2.10.26", "2.11.0")
     )
     with pytest.raises(Refused, match=r"transfer_leadership.*before 2\.11"):
-        plan_run(old)
-    assert not plan_run(new).system.unchecked()
+        plan_test(old)
+    assert not plan_test(new).system.unchecked()
     assert make("nats", old.options).unchecked()
 
 

@@ -17,7 +17,7 @@ from capsize.cluster.systems.nats.spec_client import StreamsClient
 from capsize.config import RunConfig
 from capsize.errors import DefiniteError, Refused
 from capsize.history.operation import Invocation, thaw
-from capsize.run.plan.facts import check_system
+from capsize.test.plan.facts import check_system
 from capsize.workloads.framework import loading
 from capsize.workloads.registry import SYSTEM_SPECS
 

@@ -22,7 +22,7 @@ from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 from capsize.nemesis.faults.process import Kill
 from capsize.nemesis.scenario import SCENARIOS
 from capsize.nemesis.schedule import Schedule, Step
-from capsize.run.plan.scenarios import scenario_step
+from capsize.test.plan.scenarios import scenario_step
 
 NAMES = ("no-fault", "restart", "second-term", "lost-tail")
 KILL = Step(1.0, 1.0, "kill", 0, Kill("one"), queue="faults")

@@ -4,10 +4,10 @@ import json
 
 from specimens import unpack
 
+from capsize.run.trial import Trial
 from capsize.simulator.drivers.reference import OWN_FAILPOINTS
 from capsize.simulator.generator import settings_from
 from capsize.simulator.nemesis.supported import why_not
-from capsize.suite.trial import Trial
 
 
 def test_it_keeps_its_load_and_the_faults_that_can_be_simulated(tmp_path):

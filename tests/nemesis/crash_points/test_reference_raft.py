@@ -12,7 +12,7 @@ from capsize.history.cluster.stored_timeline import read_timeline
 from capsize.nemesis.crash_points.steps import generate_crashes
 from capsize.nemesis.faults import FAULTS
 from capsize.nemesis.schedule import Schedule
-from capsize.run.runner import run
+from capsize.test.runner import run
 
 pytestmark = [pytest.mark.slow, pytest.mark.realtime, pytest.mark.fuse]
 MAX_RUNS = 12

@@ -19,7 +19,7 @@ from capsize.errors import Declined
 from capsize.nemesis.fault import Situation
 from capsize.nemesis.faults import FAULTS
 from capsize.nemesis.faults.process import Kill, PauseProcess
-from capsize.run.plan.fairness import explain_unfair
+from capsize.test.plan.fairness import explain_unfair
 
 pytestmark = [pytest.mark.slow, pytest.mark.fuse, pytest.mark.realtime]
 BOTH_DISKS = pytest.mark.parametrize("disk", ["fuse", pytest.param("ext4", marks=pytest.mark.root)])

@@ -22,7 +22,7 @@ from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.fault import Plan, Situation, Skip
 from capsize.nemesis.faults.damage import DamageNotes, FlipBit
 from capsize.nemesis.faults.membership import MembershipNotes, RemoveMember, WipeAndRejoin, readmit
-from capsize.run.evidence.members import record_refused_members
+from capsize.test.evidence.members import record_refused_members
 
 UNHEALTHY = HttpStatusError(503, "etcdserver: unhealthy cluster")
 

@@ -24,7 +24,7 @@ from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.cluster_admin import ClusterAdmin
 from capsize.nemesis.executor import Nemesis
 from capsize.nemesis.schedule import parse
-from capsize.run.monitors.status_poller import StatusPoller
+from capsize.test.monitors.status_poller import StatusPoller
 from capsize.trace.events import events_of
 
 pytestmark = [pytest.mark.slow, pytest.mark.realtime]

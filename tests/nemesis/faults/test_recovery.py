@@ -24,7 +24,7 @@ from capsize.nemesis.faults import recovery
 from capsize.nemesis.faults.process import Kill
 from capsize.nemesis.faults.recovery import RecoverQuorum, Restore
 from capsize.nemesis.schedule import Schedule, Step
-from capsize.run.clients.pool import HeldBackClient
+from capsize.test.clients.pool import HeldBackClient
 
 ALL = ("n1", "n2", "n3")
 FORCED = RecoverQuorum("n2", outlives_s=0.0)

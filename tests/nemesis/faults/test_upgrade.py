@@ -25,8 +25,8 @@ from capsize.nemesis.faults.membership import RemoveMember
 from capsize.nemesis.faults.upgrade import Downgrade, Upgrade
 from capsize.report.html.timeline.releases import release_spans
 from capsize.report.text import upgrade_text
-from capsize.run.plan.planner import CreatedCluster, RunPlan
-from capsize.run.runner import run
+from capsize.test.plan.planner import CreatedCluster, TestPlan
+from capsize.test.runner import run
 
 NODES = ("n1", "n2", "n3")
 NOW = Situation(NODES, "n1", 1)
@@ -84,7 +84,7 @@ def test_the_last_old_node_is_not_removed_from_the_members() -> None:
 
 @pytest.mark.realtime
 def test_a_run_shows_each_nodes_release_and_checks_liveness_while_it_is_mixed(tmp_path: Path) -> None:
-    def place(plan: RunPlan, label: str) -> CreatedCluster:
+    def place(plan: TestPlan, label: str) -> CreatedCluster:
         return CreatedCluster(cluster_of(World(3), plan.system, plan.upgraded), "fake")
 
     then = {"version": "2.0.0"}

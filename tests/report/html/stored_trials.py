@@ -7,8 +7,8 @@ from pathlib import Path
 
 from simulated import Simulated, executed
 
-from capsize.suite.testbeds.simulated import simulated_testbed
-from capsize.suite.trial import Trial
+from capsize.run.testbeds.simulated import simulated_testbed
+from capsize.run.trial import Trial
 
 OWN = Path(__file__).with_name("trials")
 GOLDEN = Path(__file__).parents[2] / "golden" / "trials"

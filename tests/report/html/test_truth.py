@@ -17,7 +17,7 @@ from watched import watched
 from capsize.cluster.cluster import Poll
 from capsize.cluster.system import NodeStatus
 from capsize.report.html.page import render
-from capsize.run.monitors.status_poller import StatusPoller
+from capsize.test.monitors.status_poller import StatusPoller
 from capsize.trace.events import ROLES
 
 MS = 1_000_000

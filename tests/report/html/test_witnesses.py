@@ -25,7 +25,7 @@ from capsize.nemesis.schedule import Schedule, Step
 from capsize.raft.mutants import catalogue
 from capsize.report.html.page import render
 from capsize.report.html.sequence.selection import Traces, around_operations
-from capsize.suite.trial import Trial
+from capsize.run.trial import Trial
 from capsize.trace.events import TraceEvent
 from capsize.trace.node_timeline import node_timelines
 from capsize.trace.reader import read_events

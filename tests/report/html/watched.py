@@ -13,14 +13,14 @@ from unittest.mock import patch
 
 import simulated
 
+from capsize.run.testbeds.simulated import simulated_testbed
+from capsize.run.trial import Trial
 from capsize.simulator.batch import SideBySide
 from capsize.simulator.checks.checkers import check_simulation
 from capsize.simulator.drivers import reference
 from capsize.simulator.drivers.tracing import EventTracer
 from capsize.simulator.run import Run
 from capsize.simulator.world import World
-from capsize.suite.testbeds.simulated import simulated_testbed
-from capsize.suite.trial import Trial
 from capsize.trace.events import one_by_one
 
 

@@ -13,7 +13,7 @@ from capsize.nemesis.parts import Combination
 from capsize.report.serve.confined import Confined
 from capsize.report.serve.hunts import hunt_page, hunts, matrix
 from capsize.report.serve.pages import html
-from capsize.suite.generator.generated_plays import GeneratedPlays
+from capsize.run.generator.generated_plays import GeneratedPlays
 
 HOSTILE = "<script>alert(1)</script>"
 

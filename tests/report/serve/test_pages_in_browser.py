@@ -32,7 +32,7 @@ def store(build: Callable[..., Path], tmp_path_factory: pytest.TempPathFactory) 
         write_html(folder)
     going = build(root / "kv" / "20261123T111500Z-s9", "valid", pace_s=0.1, seed=9)
     (going / "verdict.json").rename(going / ".verdict.json")
-    (going / "capsize.log").write_text("2026-11-23 11:15:00 INFO capsize.run.cluster_run cluster up\n")
+    (going / "capsize.log").write_text("2026-11-23 11:15:00 INFO capsize.test.running cluster up\n")
     run = json.loads((going / "run.json").read_text()) | {"owner": str(ProcessIdentity.this())}
     (going / "run.json").write_text(json.dumps(run))
     roll = {"version": 1, "planned": 3, "argv": ["capsize", "campaign"], "runs": [

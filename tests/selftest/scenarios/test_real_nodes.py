@@ -9,7 +9,7 @@ from capsize.analysis import raft_checks
 from capsize.analysis.analyze import check_stored_run
 from capsize.config import RunConfig
 from capsize.history import load_history
-from capsize.run.runner import Finished, run
+from capsize.test.runner import Finished, run
 from capsize.trace.causality import causal_order
 from capsize.trace.events import Entry, TraceEvent, parse_trace
 from capsize.trace.packed import open_trace

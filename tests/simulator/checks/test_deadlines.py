@@ -11,11 +11,11 @@ from timed_core import OPTIONS, Timed, simulate
 from capsize.analysis.simulation.facts import SimulationFacts
 from capsize.nemesis.faults.rare import Rare
 from capsize.nemesis.schedule import Schedule, Step
+from capsize.run.testbeds import simulated
+from capsize.run.trial import Trial
 from capsize.simulator.checks.checkers import evidence_of
 from capsize.simulator.checks.drills import DRILLS, Drill, Drills
 from capsize.simulator.generator import words_for
-from capsize.suite.testbeds import simulated
-from capsize.suite.trial import Trial
 
 BUSY = Step(0.5, 0.5, "rare", 0, Rare("all", "busy"))
 UNCONDITIONAL = dict.fromkeys(

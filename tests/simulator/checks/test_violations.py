@@ -11,12 +11,12 @@ from capsize.analysis.ignoring import names_of
 from capsize.errors import AdapterError
 from capsize.report.html.page import write_html
 from capsize.report.issue import issue_text
+from capsize.run.testbeds.simulated_store import keep
 from capsize.simulator.checks.checkers import check_simulation, evidence_of
 from capsize.simulator.checks.violations import MAX_CAUSES, MAX_TEXT, parse_violation
 from capsize.simulator.drivers.core import About, Answer, Event
 from capsize.simulator.run import Run
 from capsize.simulator.settings import Load, Settings
-from capsize.suite.testbeds.simulated_store import keep
 
 
 def pinging(event: Event) -> dict[str, Any]:

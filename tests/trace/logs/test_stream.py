@@ -11,7 +11,7 @@ from capsize.cluster.followed_log import FollowedLog
 from capsize.cluster.system import RareState
 from capsize.history.masked_files import mask_files
 from capsize.masking import add_secret
-from capsize.run.plan.rare_states import find_unreached
+from capsize.test.plan.rare_states import find_unreached
 from capsize.trace.logs.reader import NodeLog, RunClock
 from capsize.trace.logs.stream import PART_BYTES, read_parts
 

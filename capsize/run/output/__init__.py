@@ -1,1 +1,0 @@
-"""What a run leaves for its user: its folder in the store, its results, and its progress."""

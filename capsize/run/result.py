@@ -1,0 +1,58 @@
+"""What one try of a test has shown, for every command."""
+
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from capsize.analysis.ignoring import Ignored
+from capsize.analysis.scenario_results import ScenarioResult
+from capsize.history.suite_record import Result
+from capsize.history.verdict import Validity
+from capsize.run.alarms import Alarms
+from capsize.test.runner import Finished
+
+
+@dataclass(frozen=True, slots=True)
+class TestResult(Alarms):
+    """One try of a test. `exit_code` is 0 unless it stands against a valid run."""
+
+    __test__ = False  # for pytest
+
+    result: Result
+    reason: str | None = None
+    exit_code: int = 0
+    finished: Finished | None = None
+    seconds: float = 0.0
+    scenario: ScenarioResult | None = None
+    anomaly: str | None = None
+    known_bug: str | None = None
+    ignored: Ignored | None = None
+    is_stall: bool = False
+    """Whether a busy machine can cause all of its anomalies that are not ignored."""
+    is_excusable: bool = False
+    """Whether a busy machine can cause its unknown result."""
+    is_lost: bool = False
+    """Whether its worker was killed."""
+    is_before_faults: bool = False
+    """Whether its wrong answers came before its first fault."""
+    unusable: tuple[str, ...] = ()
+    """The workload that it was to have, if that turned out not to work with the system."""
+    lines: tuple[str, ...] = ()
+    """Its warnings, and the other lines of progress that matter for the whole run."""
+    alarms: tuple[str, ...] = ()
+    aliases: tuple[str, ...] = ()
+
+    @property
+    def valid(self) -> Validity:
+        """Whether the try showed a failure, or none although it could have."""
+        if self.alarms:
+            return False
+        is_valid = self.finished is not None and self.finished.verdict.valid is True
+        return True if is_valid and self.result != Result.UNKNOWN else "unknown"
+
+    def in_store(self, root: Path) -> TestResult:
+        """Return the result after its folder was copied from a worker's store into the one at `root`."""
+        if self.finished is None:
+            return self
+        folder = root.joinpath(*self.finished.folder.parts[-2:])
+        report = self.finished.report and folder / self.finished.report.name
+        return replace(self, finished=replace(self.finished, folder=folder, report=report))

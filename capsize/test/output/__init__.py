@@ -1,0 +1,1 @@
+"""What a test leaves for its user: its folder in the store, its results, and its progress."""

@@ -1,0 +1,175 @@
+"""Plays a generated scenario, and is its part `return`.
+
+A return with a crash or a failed operation is played once for each point that a plain return has shown. Each round has
+its own objects, which are read before the next one.
+"""
+
+import contextlib
+from functools import partial
+
+from capsize.cluster.node import Node
+from capsize.errors import Refused
+from capsize.nemesis.parts import CUT_OFF, PARTS, STAYS_IN_STEP, Combination
+from capsize.test.scenarios.generated.away import AWAY, prepare_tail
+from capsize.test.scenarios.generated.meanwhile import MEANWHILE
+from capsize.test.scenarios.generated.stage import Stage
+from capsize.test.scenarios.generated.then import THEN
+from capsize.test.scenarios.generated.who import WHO
+from capsize.test.scenarios.manual_nemesis import NotLanded
+from capsize.test.scenarios.node_watch import NodeWatch
+from capsize.test.scenarios.objects import Objects
+from capsize.test.scenarios.session import Session
+
+VARIED_OBJECTS, LEADERS_OBJECTS, OBJECTS = 12, 6, 4
+ASKED, ASK_S = 6, 0.15
+"""How many objects the node is asked about while it is away, and how long capsize waits before it lets it return."""
+NEW_OBJECTS, NEW_OBJECT_S = 32, 0.03
+"""They are created one after the other, so that most begin while the node is behind."""
+POINT_S = 4.0
+"""How long a node may take from its return to a file operation."""
+AFTER_FAILURE_S = 0.5
+"""How long a node runs on after a failed operation. A server that has ignored the error does its next steps then."""
+
+
+def play(parts: Combination, session: Session) -> None:
+    """Play the scenario that consists of these parts."""
+    if parts.then == "votes" and (voters := len(session.voters())) % 2 == 0:
+        raise Refused(f"with {voters} voters, no node alone holds the last writes of a majority; use an odd number")
+    if parts.back == "plain":
+        _play_round(session, parts, None)
+        return
+    if _note_of(parts) not in session.notes:
+        _play_round(session, parts, None)
+    verb = parts.back.removeprefix("failed-")
+    seen = session.notes[_note_of(parts)]
+    operations = [each for each in seen if (not each.startswith("sync") if verb == "crash" else each.startswith(verb))]
+    if not operations:
+        raise Refused(f"the return showed no {'file operation' if verb == 'crash' else verb}")
+    reasons: list[NotLanded | None] = []
+    for point in session.each_point(operations, before=verb != "crash"):
+        try:
+            _play_round(session, parts, point)
+            reasons.append(None)
+        except NotLanded as reason:  # not every return takes the same steps
+            reasons.append(reason)
+            session.nemesis.heal()
+    if reasons and None not in reasons:
+        raise next(filter(None, reasons))
+
+
+def _note_of(parts: Combination) -> str:
+    """Return under which name the session keeps the file operations of such a return."""
+    return f"return after {parts.meanwhile if parts.meanwhile == 'snapshot' else parts[:3]}"
+
+
+def _play_round(session: Session, parts: Combination, point: str | None) -> None:
+    with contextlib.ExitStack() as unfinished:
+        _play_parts(session, parts, point, unfinished)
+        unfinished.pop_all()
+
+
+def _play_parts(session: Session, parts: Combination, point: str | None, unfinished: contextlib.ExitStack) -> None:
+    """`unfinished` takes what is to be done if the round ends before its objects are read."""
+    if parts.away in ("late", "slow-sync", "stuck-disk"):
+        session.election_s()  # this may need an election, which must not come later
+    count = VARIED_OBJECTS if parts.is_varied else OBJECTS if parts.who == "follower" else LEADERS_OBJECTS
+    objects = session.objects(count, large=parts.size == "large").fill()
+    if parts.snapshots is False and session.tries > 1:  # so that none is due soon
+        session.snapshot(session.voters(), verify=False)
+    node = WHO[parts.who](session)
+    stage = Stage(session, parts, node, objects, was_leader=session.leader() is node)
+    if stage.was_leader and (parts.meanwhile, parts.size) == ("commands", "few") and parts.away not in STAYS_IN_STEP:
+        stage.is_tail_longer = session.rng.choice((False, True))
+    if stage.was_leader and parts.away not in ("removed", "slow-sync", "slow-apply"):
+        prepare_tail(stage)
+    voters, watch = session.voters(), session.watch(node)
+    with contextlib.ExitStack() as returning:
+        with AWAY[parts.away](stage):
+            MEANWHILE[parts.meanwhile](stage)
+            if parts.then != "votes" or session.rng.choice((False, True)):  # queries may add to the node's log
+                _ask(stage)
+            before_return = session.watch(node, status=False)
+            armed = point and returning.enter_context(session.arm(node, point, fail=parts.back != "crash"))
+        session.reached(node, _absence(stage), tail=len(stage.commands), changed=len(stage.changed))
+        if armed:
+            unfinished.callback(armed.discard)
+            session.require(armed.wait(POINT_S), f"{node.name} did not come {point}")
+            _record_fault(stage, before_return, str(point))
+            if parts.back == "crash" and parts.then == "votes":
+                _restart_leader(stage)
+    session.caught_up(node)
+    if parts.meanwhile == "snapshot" and point is None:
+        is_received = session.received_snapshot(before_return)
+        event = "installed a snapshot" if is_received else "caught up after the leader's snapshot"
+        session.reached(node, event, is_late=True)
+    elif parts.meanwhile != "snapshot" and stage.was_leader and parts.away in CUT_OFF:
+        watch.require_no_snapshot()
+        session.reached(node, "was cut off as the leader, and came back to other entries than its last ones")
+    if point is None:  # for a snapshot, only those that ordinary commands do not show; it may be inside the log, though
+        rare = before_return.operations(rare=True) if parts.meanwhile == "snapshot" else {}
+        session.notes[_note_of(parts)] = list(rare or before_return.operations())
+    session.add_member(
+        [each for each in voters if each not in session.voters()] if parts.meanwhile == "members" else ()
+    )
+    session.add_member(stage.leaving or ())
+    THEN[parts.then](stage)
+
+
+def _ask(stage: Stage) -> None:
+    """Ask the node about what it has missed. If it may lead, also let it use objects that were created meanwhile."""
+    session, node = stage.session, stage.node
+    if stage.parts.away == "killed":
+        return
+    stage.queries = [session.beside(partial(each.query, node)) for each in stage.changed[:ASKED]]
+    if stage.via is not None:
+        for each in session.objects(NEW_OBJECTS):
+            stage.queries.append(session.beside(partial(_use_at_once, stage, each)))
+            session.sleep(NEW_OBJECT_S)
+    session.until(lambda: all(each.done() for each in stage.queries), ASK_S)
+
+
+def _use_at_once(stage: Stage, new: Objects) -> None:
+    """Add to an object through another node, and send the next command to the node, which may not have applied that."""
+    new.add(stage.via)
+    new.change(stage.node)
+    new.query(stage.node)
+
+
+def _absence(stage: Stage) -> str:
+    """Return the event of a node that has returned, such as "was cut off as the leader during commands"."""
+    away, meanwhile = PARTS["away"][stage.parts.away].says, PARTS["meanwhile"][stage.parts.meanwhile].says
+    return f"{away}{' as the leader' if stage.was_leader else ''} during {meanwhile}"
+
+
+def _record_fault(stage: Stage, before_return: NodeWatch, point: str) -> None:
+    """Record the fault before the node is restarted, which it may not survive."""
+    session, parts = stage.session, stage.parts
+    event = f"crashed {point}" if parts.back == "crash" else f"had one failed {point.partition(' ')[2]}"
+    if parts.meanwhile == "snapshot" and session.received_snapshot(before_return):
+        event += ", while it received a snapshot"
+    session.reached(stage.node, event)
+    if parts.back != "crash":
+        session.until(session.beside(lambda: stage.objects[-2:].add()).done, AFTER_FAILURE_S)
+        session.sleep(AFTER_FAILURE_S)
+        ask_before_restart(session, stage.node, stage.objects)
+
+
+def ask_before_restart(session: Session, node: Node, objects: Objects) -> None:
+    """A restart would repair a node that has skipped what it could not write. It may refuse, but not answer wrongly."""
+    if not node.process().alive:
+        return
+    session.until(session.beside(lambda: objects.query(node)).done, AFTER_FAILURE_S)
+    with contextlib.suppress(NotLanded, Refused):
+        session.caught_up(node, within_s=AFTER_FAILURE_S)
+        session.lead(node)
+        session.until(session.beside(lambda: objects.query(node)).done)
+
+
+def _restart_leader(stage: Stage) -> None:
+    """Let the crashed node meet a leader that knows nothing of it, and so believes what it says about its log.
+
+    The old leader would repeat what it was sending, and that would overwrite what the crash has left.
+    """
+    session = stage.session
+    session.restart(session.leader(without=stage.node), wait=True)
+    session.leader(without=stage.node)

@@ -1,0 +1,54 @@
+from pathlib import Path
+
+import pytest
+from fake_cluster import World, cluster_of
+
+from capsize.analysis.ignoring import Ignored
+from capsize.checker.cluster.expectations import check_expectations
+from capsize.cli import invoke
+from capsize.cluster.backends.run_manifest import ProcessIdentity
+from capsize.config import RunConfig
+from capsize.history import store
+from capsize.history.cluster.timeline import Timeline
+from capsize.run.listing import Listing
+from capsize.run.playing import PlayTest, failure_of
+from capsize.test.plan.planner import CreatedCluster
+
+
+@pytest.mark.parametrize("in_time", [False, True])
+def test_only_an_expectation_that_has_waited_is_treated_like_a_stall(in_time):
+    value = {"file": "mine.py", "line": 3, "message": "no leader", "in_time": in_time}
+    line = {"process": "nemesis", "type": "info", "f": "expectation", "value": value, "time_ns": 1}
+    (verdict,) = check_expectations(Timeline([line]))
+    played = failure_of(verdict, Ignored.of(verdict, ()))
+    assert (played.exit_code, played.is_stall) == (1, in_time)
+
+
+@pytest.mark.slow
+@pytest.mark.realtime
+@pytest.mark.parametrize(("bugs", "result"), [({"lossy"}, "failed"), (set(), "unknown")])
+def test_the_history_of_a_lost_worker_is_checked(tmp_path, bugs, result):
+    world = World()
+    world.bugs = bugs
+    task = PlayTest(tmp_path, open_backend=lambda plan, _: CreatedCluster(cluster_of(world, plan.system), "a fake"))
+    (test,) = Listing(RunConfig(seed=7, system="fake_cluster:FakeSystem", faults=(), time_limit_s=1.0)).tests()
+    (task.execute(test).finished.folder / store.VERDICT).unlink()
+    played = task.salvage(test, str(ProcessIdentity.this()), "it was lost")
+    assert (played.result, played.is_lost) == (result, result == "unknown")
+    assert task.salvage(test, "another worker", "it was lost").is_lost
+
+
+@pytest.mark.slow
+@pytest.mark.realtime
+def test_a_test_is_skipped_if_the_server_does_not_take_its_workload(tmp_path, capsys):
+    pebble = Path(__file__).parents[2] / "examples" / "pebble" / "pebble.toml"
+    invoke(["run", "--system", str(pebble), "--backend", "local", "-k", "large-snapshot", "--store", str(tmp_path)])
+    assert "needs the workload large" in "".join(capsys.readouterr())
+
+
+@pytest.mark.slow
+@pytest.mark.realtime
+def test_a_test_that_only_prefers_a_workload_is_played_with_the_usual_one(tmp_path, capsys):
+    pebble = Path(__file__).parents[2] / "examples" / "pebble" / "pebble.toml"
+    invoke(["run", "--system", str(pebble), "--backend", "local", "-k", "restart:alone", "--store", str(tmp_path)])
+    assert "passed  restart:alone" in "".join(capsys.readouterr())
