@@ -102,7 +102,8 @@ def _check_replies(evidence: Evidence) -> Verdict | None:
     model = evidence.model
     has_timers = isinstance(model, SpecModel) and model.longest_timer_s > 0
     is_map = isinstance(model, Register | CasRegister | KeyValue)
-    return check_unreadable_replies(evidence.history, evidence.reads, is_map=is_map, has_timers=has_timers)
+    nodes = client_names(evidence.system.roles, evidence.nodes)
+    return check_unreadable_replies(evidence.history, nodes, evidence.reads, is_map=is_map, has_timers=has_timers)
 
 
 def _check_workload(evidence: Evidence) -> list[Verdict]:

@@ -8,6 +8,7 @@ understood such an answer. A refusal is text, and a cluster without faults must 
 """
 
 import re
+from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
@@ -32,15 +33,18 @@ SUCCESS = re.compile(r"(200|OK:)( |$)")
 """The status of HTTP or gRPC at the start of a quoted reply."""
 NO_TEXT = re.compile("[\x00-\x08\x0e-\x1a\x1c-\x1f\x7f\ufffd]")
 """Control characters but spaces and ESC, and what clients put in place of invalid UTF-8."""
+WORD = re.compile(r"[A-Za-z]{2,}")
 SHARE_OF_LIMIT = 0.9
 """A test asks until a limit is over, so its first and its last request lie a little closer together."""
+GAP_SHARE = 1 / 3
+"""After this share of the limit, a reply says nothing about the cluster any more."""
 MAX_ANOMALIES, MAX_QUOTED = 5, 200
 
 
 def check_unreadable_replies(
-    history: History, reads: Collection[str], *, is_map: bool, has_timers: bool
+    history: History, nodes: Collection[str], reads: Collection[str], *, is_map: bool, has_timers: bool
 ) -> Verdict | None:
-    """Return an invalid verdict if replies are garbage, and otherwise None. `reads` change nothing.
+    """Return an invalid verdict if replies are garbage, and otherwise None. `nodes` take clients; `reads` only read.
 
     With `is_map`, `write`, `put` and `cas` store their values. With `has_timers`, objects also change by themselves.
     """
@@ -52,7 +56,7 @@ def check_unreadable_replies(
     anomalies = [*_binary(unreadable, operations)]
     timeline = Timeline.of(history)
     if not anomalies and not has_timers and not timeline.lines(rollbacks.WORD):
-        anomalies += _lasting(operations, timeline, reads, is_map=is_map)
+        anomalies += _lasting(operations, timeline, nodes, reads, is_map=is_map)
     return safety_verdict(NAME, anomalies[:MAX_ANOMALIES]) if anomalies else None
 
 
@@ -62,27 +66,34 @@ def _reply(op: Operation) -> str | None:
     return reply.text if reply is not None and SUCCESS.match(reply.text) else None
 
 
+def _is_binary(reply: str) -> bool:
+    """Return whether a reply is no text. A refusal may have an accent or a colour code, or be padded with NULs."""
+    body = SUCCESS.sub("", reply, count=1)
+    letters = sum(map(len, WORD.findall(body)))
+    return NO_TEXT.search(body) is not None and letters <= len(NO_TEXT.findall(re.sub(r"(.)\1+$", r"\1", body)))
+
+
 def _binary(unreadable: Sequence[Operation], operations: Sequence[Operation]) -> Iterator[Anomaly]:
     """Yield the first reply of each key that is no text, if others of its operation had a result."""
     understood = {op.f: op for op in reversed(operations) if op.outcome == "ok" and op.result is not None}
-    first = {op.key: op for op in reversed(unreadable) if op.f in understood and NO_TEXT.search(_reply(op) or "")}
+    first = {op.key: op for op in reversed(unreadable) if op.f in understood and _is_binary(_reply(op) or "")}
     for op in sorted(first.values(), key=lambda op: op.call_ns):
         yield _anomaly(op, understood[op.f], "That is no text, so it is neither a value nor a refusal.")
 
 
 def _lasting(
-    operations: Sequence[Operation], timeline: Timeline, reads: Collection[str], *, is_map: bool
+    operations: Sequence[Operation], timeline: Timeline, nodes: Collection[str], reads: Collection[str], *, is_map: bool
 ) -> Iterator[Anomaly]:
     """Yield each query that got only unreadable replies for as long as a stall, although its form was known."""
     values = {type(op.result): op for op in operations if is_map and op.f in reads and op.outcome == "ok"}
     by_key: dict[Value, list[Operation]] = defaultdict(list)
     for op in operations:
         by_key[op.key].append(op)
-    faults = _faults(timeline)
+    faults, gap_ns = _faults(timeline), ns(GAP_SHARE * Limits.of(timeline).node_s)
     for of_key in by_key.values():
         for query in dict.fromkeys((op.f, op.value) for op in of_key if op.f in reads and _reply(op) is not None):
             asked = [op for op in of_key if (op.f, op.value) == query]
-            for first, last in _stretches(asked, faults):
+            for first, last in _stretches(asked, faults, nodes, gap_ns):
                 if not _is_stall(first.call_ns, last.call_ns, operations, timeline):
                     continue
                 earlier = [op for op in of_key if op.call_ns <= (last.return_ns or END_NS) and op.outcome != "fail"]
@@ -100,18 +111,34 @@ def _faults(timeline: Timeline) -> list[ActiveFault]:
     return [fault for fault in timeline.landed() if fault.facts is not STEP]
 
 
-def _stretches(asked: Sequence[Operation], faults: Sequence[ActiveFault]) -> list[tuple[Operation, Operation]]:
-    """Return the first and the last of each series of unreadable replies that no answer and no fault interrupts."""
-    stretches: list[tuple[Operation, Operation]] = []
-    is_interrupted = True
+def _stretches(
+    asked: Sequence[Operation], faults: Sequence[ActiveFault], nodes: Collection[str], gap_ns: int
+) -> Iterator[tuple[Operation, Operation]]:
+    """Yield the first and the last of each dense series of unreadable replies, during which all nodes were asked."""
+    for series in _unanswered(asked, faults):
+        calls_ns = [sorted(op.call_ns for op in series if op.node == node) for node in nodes]
+        stretches: list[tuple[Operation, Operation]] = []
+        for op in series:
+            if _reply(op) is not None and all(_is_near(each, op.call_ns, gap_ns) for each in calls_ns):
+                goes_on = stretches and op.call_ns - stretches[-1][1].call_ns <= gap_ns
+                stretches.append((stretches.pop()[0] if goes_on else op, op))
+        yield from stretches
+
+
+def _unanswered(asked: Sequence[Operation], faults: Sequence[ActiveFault]) -> Iterator[list[Operation]]:
+    """Yield each series of requests that no answer and no fault interrupts."""
+    series: list[Operation] = []
     for op in asked:
-        if op.outcome == "ok":
-            is_interrupted = True
-        elif _reply(op) is not None:
-            goes_on = not is_interrupted and not faults_between(faults, stretches[-1][0].call_ns, op.call_ns)
-            stretches.append((stretches.pop()[0] if goes_on else op, op))
-            is_interrupted = False
-    return stretches
+        if series and (op.outcome == "ok" or faults_between(faults, series[0].call_ns, op.call_ns)):
+            yield series
+            series = []
+        if op.outcome != "ok":
+            series.append(op)
+    yield series
+
+
+def _is_near(times_ns: Sequence[int], time_ns: int, gap_ns: int) -> bool:
+    return bisect_left(times_ns, time_ns - gap_ns) < bisect_left(times_ns, time_ns + gap_ns)
 
 
 def _is_stall(start_ns: int, end_ns: int, operations: Sequence[Operation], timeline: Timeline) -> bool:
