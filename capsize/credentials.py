@@ -28,15 +28,21 @@ SOURCE_SUFFIXES = (".py", ".js", ".mjs", ".ts", ".go", ".rs", ".java", ".rb", ".
 CONFIG_SUFFIXES = (".conf", ".cfg", ".ini", ".env", ".toml", ".yaml", ".yml", ".json", ".properties", ".hcl", ".xml")
 
 _SECRET = re.compile(
-    r".*(passwords?|passwd|passphrase|passcode|secrets?|token|credentials?|cookie|(api|access|priv|private|secret)key)"
-    r"|.*(?<!by)pass|creds|pwd|pw|psk"
+    r".*(passwords?|passwd|passphrase|passcode|secrets?|token|credentials?|cookie|(?<!by)pass|pwd?)|creds|psk"
+    r"|.*(api|access|priv|private|secret|master|cluster|shared|hmac|unseal)key"
 )
-_KINDS_OF_KEY = {"api", "access", "private", "master", "encryption", "signing", "license", "licence", "auth"}
+_PASSWORD = re.compile(r".*(password|passwd|secret)")
+"""Under a name that ends so, even `none` or `1` is a secret."""
+_KIND_OF_KEY = re.compile(
+    r"api|access|private|master|admin|encrypt(ion)?|cipher|aes|sign(ing)?|licen[cs]e|auth|jwt|hmac"
+    r"|cluster|gossip|join|(pre)?shared|(un)?seal|recovery"
+)
 _MAYBE_SECRET = re.compile(r"keys?|tokens|jwt|.*auth|authorization|bearer|encrypt|signature|salt|licen[cs]e")
 """Such a name is often harmless, so its value counts only if it looks generated."""
 _ABOUT_A_SECRET = re.compile(
     r"file|path|dir|url|name|type|mode|method|policy|enabled|required|ttl|timeout|interval|expiry|lifetime|length|size"
-    r"|count|limit|rate|bucket|shares|threshold|retries|m?s"
+    r"|count|limit|rate|bucket|shares|threshold|retries|m?s|backend|store|storage|engine|provider|driver|manager|plugin"
+    r"|format|encoding|algorithm|algo?|scheme|kind|version|strategy|rotation|cache|prefix"
 )
 _SWITCH_NAMES = {"use", "allow", "require", "enable", "disable", "skip", "no", "with", "check", "verify", "has", "is"}
 _GENERATED = re.compile(r"(?=.*[\dA-Z])(?=.*[A-Za-z])(?![./~])(?!.*\.[a-z]{2,4}$).{8,}")
@@ -46,12 +52,21 @@ _SWITCH = re.compile(r"(?i)true|false|on|off|yes|no|none|null|[01]")
 _NO_VALUE = re.compile(rf"{_SWITCH.pattern}|\**|\$?\{{[\w.:-]*\}}|\$\((cat\b|<).*")
 """A switch, the mask, or nothing but a placeholder."""
 _QUANTITY = re.compile(r"\d{1,3}[a-z]{,2}")
-_COMMIT = re.compile(r"[\w.+-]*[a-f\d]{7}")
+_COMMIT = re.compile(r"[\w.+-]*[a-f\d]{7}([.+_-]([a-z]+|\d+))*")
 _CHECKSUM = re.compile(r"sha256[=:][a-fA-F\d]{64}")
 _LOGIN = re.compile(r"""(?P<ssh>ssh)?://(?P<login>[^\s/?#"<>\\]*)@(?!sha256:)""", re.IGNORECASE)
 _PARAMETER = re.compile(
     r"""([?&][\w.-]*(?:token|secret|password|credential|signature|\bsig|api_?key)=)([^\s&#"']+)""", re.IGNORECASE
 )
+_BARE_LOGINS = (
+    r"""(?:user(?:name)?|login|account|auth|(?<![\w-])-u(?!.\S+:\d+\b))["']?[ \t]*[:= ][ \t]*["']?"""
+    r"""(?P<before>[a-z][\w.@-]*:)(?!//|:)(?P<secret>[^\s"']+)""",
+    r"""(?:auth|authorization|header)["']?[ \t]*[:=][ \t]*["']?"""
+    r"""(?P<before>(?:Bearer|Basic|Token) +)(?P<secret>[^\s"',;]+)""",
+    r"""(?<![\w/.:@-])(?P<before>[a-z][\w.-]*+:)(?!//)(?P<secret>[^\s"']{1,200})@(?:tcp\d?|unix)\(""",
+    r"""(?<![\w/.:@-])(?P<before>[a-z][\w.-]*+:)(?!\d+@)(?P<secret>[^\s"',/]{1,200})@(?!sha256:)[\w.-]*(?::\d|/)""",
+)
+"""Logins outside URLs: `--user me:…`, `Authorization: Bearer …`, `me:…@tcp(host)` and `me:…@host:5432`."""
 _NAME = re.compile(
     r"""(?P<first>^[ \t]*+)?(?<![\w.-])(?P<name>[\w.-]++)(?P<sign>["']?[ \t]*+[:=][ \t]*|[ \t]+|>)""", re.MULTILINE
 )
@@ -78,7 +93,7 @@ def is_secret(name: str, value: str) -> bool:
     """
     words = _words(name)
     is_variable = value.startswith("$") and value[1:] in os.environ
-    if not words or name == "PWD" or is_variable or _NO_VALUE.fullmatch(value):
+    if not words or name in ("PWD", "OLDPWD") or is_variable or _NO_VALUE.fullmatch(value):
         return False
     if _names_secret(name):
         return not _QUANTITY.fullmatch(value) or words[-1] in ("key", "id") or bool(_SECRET.fullmatch(words[-1]))
@@ -120,6 +135,7 @@ def note_settings(settings: object, folder: Path | None = None, name: str = "") 
         else:
             _note_setting(name, value)
         _note_text(value)
+        _note_bare_logins(f"{name}={value}")
 
 
 def note_command(argv: Sequence[str], env: Mapping[str, str], folder: Path | None = None) -> None:
@@ -189,7 +205,9 @@ def note_urls(texts: Iterable[str]) -> None:
 @lru_cache(maxsize=1024)
 def _note_option(name: str, value: str) -> None:
     """Note any value under a secret name, and what looks generated under any name. An option is no template."""
-    is_switch = _SWITCH.fullmatch(value) and not _SWITCH_NAMES.isdisjoint(_words(name))
+    words = _words(name)
+    is_password = _PASSWORD.fullmatch("".join(words)) and _SWITCH_NAMES.isdisjoint(words)
+    is_switch = _SWITCH.fullmatch(value) and not is_password
     if _names_secret(name) and value.strip("*") and not is_switch and not os.path.isfile(value):  # noqa: PTH113
         add_secret(value, _ending(name))
     for part in _generated_parts(_CHECKSUM.sub("", value)):
@@ -218,7 +236,7 @@ def _names_secret(name: str) -> bool:
     words = _words(name)
     if not words or _ABOUT_A_SECRET.fullmatch(words[-1]):
         return False
-    return any(map(_SECRET.fullmatch, words)) or (words[-1] == "key" and not _KINDS_OF_KEY.isdisjoint(words))
+    return any(map(_SECRET.fullmatch, words)) or (words[-1] == "key" and any(map(_KIND_OF_KEY.fullmatch, words)))
 
 
 def _ending(name: str) -> str:
@@ -260,6 +278,7 @@ def _note_setting(name: str, value: str) -> None:
 def _note_text(text: str, *, is_source: bool = False) -> None:
     """Note URLs, private keys, and settings such as `password: x`. In source code, only strings are values."""
     note_urls([text])
+    _note_bare_logins(text)
     for key in _PRIVATE_KEY.findall(text):
         for line in key.replace("\\n", "\n").split():
             add_secret(line)
@@ -273,6 +292,15 @@ def _note_text(text: str, *, is_source: bool = False) -> None:
         for value in values:
             if value and is_secret(name, value) and not value.startswith("--") and not os.path.isfile(value):  # noqa: PTH113
                 _note_setting(name, value)
+
+
+@lru_cache(maxsize=1024)
+def _note_bare_logins(text: str) -> None:
+    for pattern in _BARE_LOGINS:
+        for login in re.finditer(pattern, text, re.IGNORECASE):
+            if is_secret("password", login["secret"]):
+                add_secret(login["secret"])
+                add_secret_between(login["secret"], login["before"], "")
 
 
 def _assignments(text: str) -> Iterator[tuple[re.Match[str], re.Match[str]]]:

@@ -14,6 +14,12 @@ SYMBOL = re.compile(r"[!#$%^&*?<>|]")
 _PIECE = re.compile(r"[A-Za-z\d]+")
 _NEUTRAL = re.compile(r"[A-Za-z]{,3}\d*|(\d+(h|ms?|s|[KMGT]i?B?))+")
 """A number, an abbreviation, a duration or a size."""
+_TERMS = re.compile(
+    r"(?i)((xxh(ash)?|crc|fnv|md5|sha|blake|murmur|adler|siphash|zstd|lz4|lzma|lzo|zlib|gzip|bzip|snappy|brotli"
+    r"|aes|gcm|cbc|chacha|poly|hmac|ecdsa|ecdhe|rsa|pbkdf|tls|grpc|http|rocksdb|lmdb|mdbx)\d*+[a-z]{,2}\d*+){1,4}"
+)
+"""Names of algorithms and formats, which look like noise, with their variants."""
+_VERSION = re.compile(r"(?<![A-Za-z\d])v\d+(?![A-Za-z\d])")
 _ENCODED = re.compile(r"(?=(\d*\D){3})(?=.*\d)([a-z\d]{16,}|[A-Z\d]{16,})|[A-Z]{20,}|[a-f\d]{12,}")
 """Hexadecimal, base 32 and the like, which often have words by chance."""
 _SEGMENT = re.compile(r"[A-Z]?[a-z]+|[A-Z]+(?![a-z])|\d+")
@@ -30,7 +36,7 @@ def looks_generated(text: str) -> bool:
     """
     noise = in_words = 0
     for piece in _PIECE.findall(SYMBOL.sub("0", text)):
-        if _NEUTRAL.fullmatch(piece):
+        if _NEUTRAL.fullmatch(piece) or _TERMS.fullmatch(piece):
             continue
         segments = _SEGMENT.findall(piece)
         if _ENCODED.fullmatch(piece) or MIN_LENGTH <= len(piece) < MIN_MEAN_SEGMENT * len(segments):
@@ -43,5 +49,5 @@ def looks_generated(text: str) -> bool:
                 in_words += len(segment)
             else:
                 noise += len(segment)
-    min_noise = MIN_NOISE if re.search(r"\d", text) else MIN_NOISE_WITHOUT_DIGITS
+    min_noise = MIN_NOISE if re.search(r"\d", _VERSION.sub("", text)) else MIN_NOISE_WITHOUT_DIGITS
     return len(text) >= MIN_LENGTH and noise >= min_noise and noise > in_words

@@ -243,7 +243,7 @@ def stored_options(folder, options):
 @pytest.mark.parametrize("name", ["password", "secret_id", "adminToken", "password_admin", "accesskey"])
 @pytest.mark.parametrize(
     "value",
-    ["$uperS3cret9", "$HOME", "<hunter2>", "a{b}c-hunter", "{x}", "$(id)", "--hunter2", "none", "0", "123", "a b\nc"],
+    ["$uperS3cret9", "$HOME", "<hunter2>", "a{b}c-hunter", "{x}", "$(id)", "--hunter2", "123", "a b\nc"],
 )
 def test_an_option_with_a_secret_name_is_masked_whatever_its_value(name, value, tmp_path):
     options, command = stored_options(tmp_path, {name: value})
@@ -320,3 +320,41 @@ def test_a_plain_word_is_masked_in_the_data_and_in_the_names_of_its_files(tmp_pa
     masked_files.mask_files(tmp_path / "n1.tar.gz")
     with tarfile.open(tmp_path / "n1.tar.gz") as tar:
         assert tar.extractfile("n1/***/wal").read() == b"\0*********\0"
+
+
+@pytest.mark.parametrize(
+    "option",
+    [
+        *("fencing_token=true", "token_auth=false", "password_auth=off", "single_pass=true", "two_pass=1"),
+        *("session_token=none", "use_password=no", "secrets_backend=raft", "token_store=memory", "token_format=json"),
+        *("secrets_engine=kv", "storage=rocksdb_v2", "version=3f2b8c1e9d4a-dirty", "partition_key=region"),
+        *("user=root", "user=1000:1000", "args=-u localhost:2379", "peers=n1:1@a:80,n2:2@b:80", "auth=basic"),
+        *("version=npm:kv@1.2.3", "login=https://example.invalid/a"),
+    ],
+)
+def test_an_ordinary_option_stays(option, tmp_path):
+    name, _, value = option.partition("=")
+    assert stored_options(tmp_path, {name: value})[0] == {name: value}
+
+
+@pytest.mark.parametrize("secret", ["hunter22", "Summer2024!", "abcdefgh", "abc"])
+@pytest.mark.parametrize(
+    "option",
+    [
+        *("rootpw={}", "dbpwd={}", "cluster_key={}", "shared_key={}", "hmac_key={}", "unseal_key={}"),
+        *("dsn=root:{}@tcp(127.0.0.1:3306)/db", "db=root:{}@localhost:5432", "user=root:{}"),
+        *("args=--user root:{} --fast", "args=-u root:{}", "auth=Bearer {}"),
+        *("header=Authorization: Bearer {}", "header=Authorization: Basic {}"),
+    ],
+)
+def test_a_login_is_masked_in_the_usual_notations(option, secret, tmp_path):
+    name, _, value = option.partition("=")
+    options, command = stored_options(tmp_path, {name: value.format(secret)})
+    assert options[name] in (value.format("***"), "***")
+    assert secret not in command
+
+
+@pytest.mark.parametrize("name", ["password", "PGPASSWORD", "db_passwd", "clientSecret"])
+@pytest.mark.parametrize("value", ["none", "0", "true"])
+def test_a_password_that_looks_like_a_switch_is_masked(name, value, tmp_path):
+    assert stored_options(tmp_path, {name: value})[0] == {name: "***"}

@@ -35,6 +35,11 @@ def test_the_usual_kinds_of_tokens_are_recognised(prefix, alphabet, length):
         "MaxRPCsInFlight",
         "READ-COMMITTED",
         "1099511627776",
+        "rocksdb_v2",
+        "jsonrpc_v2",
+        "xxhash64crc32c",
+        "zstd19lz4hc",
+        "aes256gcmsha384",
     ],
 )
 def test_names_numbers_and_versions_are_not_generated(text):
