@@ -88,6 +88,8 @@ class SuiteRecord:
     """The command to run next."""
     config: Mapping[str, Any] = field(default_factory=dict[str, Any])
     """The settings that the user gave, for --last-failed."""
+    repeats_failures: bool = False
+    """Whether --last-failed chose the tests, and so asked for the secrets of their failures."""
     unselected: int = 0
     """How many further tests the run would have without -k, --shard and --last-failed."""
     play_all: str | None = None

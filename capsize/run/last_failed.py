@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 
 from capsize.config import GIVEN, RunConfig, SchedulePattern, Ssh, is_given
-from capsize.credentials import refuse_masked
+from capsize.credentials import lacking, refuse_masked
 from capsize.errors import UsageError
 from capsize.history import store
 from capsize.history.suite_record import Result, SuiteRecord
@@ -58,12 +58,14 @@ def _open_failures(config: RunConfig, root: Path) -> list[_Failures]:
         if "seed" not in config.given:
             again = replace(again, seed=record.seed)
         settings, stored_settings = _settings(again), _settings(stored)
+        # All masked values look alike, so only a run that was asked for those of a failure can clear it.
+        can_clear = record.repeats_failures or not (lacking(stored.options) or lacking(stored.then))
         for row in record.tests:
             is_seeded = row.name.partition("#")[0] in SEEDED
             as_stored = stored_settings, row.name, record.seed if is_seeded else None
             as_now = settings, row.name, again.seed if is_seeded else None
             is_ignored = row.result == Result.IGNORED and config.ignores_anomalies
-            if row.result in (Result.PASSED, Result.PLAYED) or is_ignored:
+            if can_clear and (row.result in (Result.PASSED, Result.PLAYED) or is_ignored):
                 passed.add(as_stored)
             elif row.result in (Result.FAILED, Result.UNKNOWN):
                 failure = settings, row.name, row.anomaly  # the newest of each kind stands for the others

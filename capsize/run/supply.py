@@ -95,6 +95,7 @@ class Suite:
             campaign=campaign,
             options=dict(self.config.options),
             config=self.config.to_json(),
+            repeats_failures=bool(selection.failed),
             unselected=unselected,
             play_all=self.command(self.config) if unselected else None,
         )

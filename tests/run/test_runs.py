@@ -250,6 +250,17 @@ def test_a_failure_is_played_again_with_its_settings_unless_the_user_gives_other
     assert played == [("off", 123.4567), (None, 300), ("on", 123.4567), ("off", 123.4567)]
 
 
+@pytest.mark.usefixtures("forget_secrets")
+def test_a_pass_with_a_masked_option_clears_a_failure_only_under_last_failed(capsize, monkeypatch):
+    monkeypatch.setattr(load("raft"), "options", {**load("raft").options, "password": ""})
+    ScriptedTests(monkeypatch, {"restart": ["lost-write", "passed"]})
+    capsize(f"run {THREE} --opt password=hunter22")
+    assert capsize(f"run {THREE} --opt password=another22")[0] == 0
+    again = f"run {THREE} --last-failed --opt password=hunter22 --json"
+    assert results(capsize(again)[1]) == {"restart": "passed"}
+    assert len(results(capsize(again)[1])) == 3
+
+
 def test_a_pass_with_another_seed_clears_no_failure_of_random_faults(capsize, monkeypatch):
     tests = ScriptedTests(monkeypatch, {"kill": ["lost-write", "lost-write", "passed"]})
     for seed in (1, 2, 3):
