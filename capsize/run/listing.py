@@ -9,6 +9,7 @@ from functools import cached_property
 
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.loading.find import load
+from capsize.cluster.system import System
 from capsize.config import DEFAULT, DEFAULT_RUNS, RunConfig, is_given
 from capsize.errors import UsageError
 from capsize.nemesis.faults import choose
@@ -152,7 +153,7 @@ class Listing:
     # -- what a test needs -------------------------------------------------------------------------------------------
     def _base(self, nodes: int = USUAL_NODES) -> RunConfig:
         """Return the config of a small cluster without faults, with the settings of the user and the adapter."""
-        config, system = self.config, load(self.config.system)
+        config, system = self.config, self._adapter
         if is_given(config, "nodes") or config.ssh.nodes_file or system.node_count or system.roles:
             nodes = config.nodes
         return replace(without_time_limit(config), nodes=nodes, faults=(), then={})
@@ -163,14 +164,14 @@ class Listing:
         if kind.word != PLAIN:
             config = replace(config, options=self._options_for(kind.snapshots))
         wanted = kind.workload or ("large" if kind.parts is not None and kind.parts.size == "large" else None)
-        if wanted is not None and not is_given(config, "workload") and wanted in (self._workloads or (wanted,)):
+        if wanted is not None and not is_given(config, "workload") and wanted in (self._adapter.workloads or (wanted,)):
             other = replace(config, workload=wanted, name=config.folder_name)
             config = other if supports_workload(other) else config
         return replace(config, faults=(kind.word,))
 
     @cached_property
-    def _workloads(self) -> tuple[str, ...]:
-        return tuple(load(self.config.system).workloads)
+    def _adapter(self) -> type[System]:
+        return load(self.config.system)
 
     def _options_for(self, snapshots: bool | None) -> dict[str, str]:
         """Return the settings that reach most states; with `snapshots`, those with the most or the fewest."""

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import psutil
 
+from capsize.cluster.agent.listeners import all_listeners, held_by
 from capsize.cluster.backends.run_manifest import RunManifest
 from capsize.cluster.loading.find import load
 from capsize.config import RunConfig
@@ -51,9 +52,12 @@ def foreign_resources(run: RunManifest) -> set[str] | None:
     resources: set[str] = set()
     if not (processes := list(_processes_of_nodes(run))):
         return None
+    listeners = all_listeners()
     for process in processes:
         with suppress(psutil.Error, OSError):
-            for each in process.net_connections("inet"):
+            held = held_by([process.pid], listeners)
+            resources.update(f"port {each.port}" for each in held if each.port not in ports)
+            for each in process.net_connections("udp" if listeners else "inet"):  # psutil reads all TCP sockets anew
                 is_bound = each.status == psutil.CONN_LISTEN or (each.type == socket.SOCK_DGRAM and not each.raddr)
                 if is_bound and each.laddr and each.laddr[1] not in ports:
                     resources.add(f"port {each.laddr[1]}")

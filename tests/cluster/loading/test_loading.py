@@ -214,9 +214,11 @@ def test_on_loopback_links_without_a_proxy_are_not_cut(tmp_path: Path) -> None:
 
 
 def elf(more: bytes = b"") -> bytes:
-    """Return the head of a 64-bit ELF program that has a loader."""
+    """Return the head of a 64-bit ELF program that has a loader, and `more` as its data."""
     head = b"\x7fELF" + bytes([2, 1, 1]) + bytes(9)
-    return head + struct.pack("<HHIQQQIHHHHHH", 2, 62, 1, 0, 64, 0, 0, 64, 56, 1, 0, 0, 0) + b"\3" + bytes(55) + more
+    head += struct.pack("<HHIQQQIHHHHHH", 2, 62, 1, 0, 64, 0, 0, 64, 56, 2, 0, 0, 0)
+    data = struct.pack("<IIQ16xQ16x", 1, 6, 64 + 2 * 56, len(more))
+    return head + b"\3" + bytes(55) + data + more
 
 
 def test_libfaketime_is_refused_for_a_described_go_program_before_a_run(tmp_path: Path) -> None:

@@ -26,7 +26,7 @@ class FirstMember(BaseHTTPRequestHandler):
 class Place:
     """A node of which only the addresses are known."""
 
-    install_dir = data_dir = "/nowhere"
+    install_dir = data_dir = log_dir = "/nowhere"
     wipes = 0
 
     def __init__(self, name: str, port: int) -> None:
