@@ -17,7 +17,7 @@ from capsize.nemesis.active import ActiveFaults
 from capsize.test.monitors.status_poller import StatusPoller
 
 STEP_NS = 100_000_000
-WRONGS = ("two leaders", "a forgotten term", "a leader of the past", "a commit index that went back")
+WRONGS = ("two leaders", "a forgotten term", "a leader of the past", "an applied index that went back")
 
 
 @dataclass
@@ -134,7 +134,7 @@ class RandomCluster:
             torn = before.role if self.dice.random() < 0.2 and before.term != member.term else member.role
             role = "leader" if torn == "candidate" and self.careless else torn
             self._shown[name] = replace(member)
-            status = NodeStatus(name, role, member.term, commit_index=member.commit)
+            status = NodeStatus(name, role, member.term, commit_index=member.commit, applied_index=member.commit)
             held = self._late if self.dice.random() < late else answers
             held[name] = Poll(status, call_ns, self.now_ns)
         self._poller.hear(answers)

@@ -19,7 +19,7 @@ def enough_transactions(monkeypatch: pytest.MonkeyPatch) -> None:
     """Let the time limit count from the 500th answer, so that a busy machine has no less to show."""
 
     def wait(phase: LoadPhase) -> None:
-        wait_until(lambda: phase._session.recorder.path.read_bytes().count(b'"type":"ok"') >= 500, 60.0, 0.1)
+        wait_until(lambda: phase._test.recorder.path.read_bytes().count(b'"type":"ok"') >= 500, 60.0, 0.1)
 
     monkeypatch.setattr(LoadPhase, "_wait_for_first_write", wait)
 

@@ -214,10 +214,10 @@ def test_it_is_not_known(capsize):
     client = capsize.client()
     operation = client.invoke("write", "x", 1)
     assert operation.outcome == "info", operation
-    assert "did not come back within" in operation.error
+    assert "did not return within" in operation.error
     for _ in range(3):  # a busy machine can hold up this client, too
         operation = client.invoke("cas", "x", [1, 2])
-        if "did not come back" not in operation.error:
+        if "did not return" not in operation.error:
             break
     assert operation.outcome == "info", operation
     assert "returned 'done' from invoke('cas'); expected a Reply" in operation.error

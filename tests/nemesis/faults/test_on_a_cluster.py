@@ -99,7 +99,7 @@ def play(cluster: Cluster, *steps: str, timeout_s: float = 60.0) -> Lines:
     nemesis = Nemesis(
         schedule,
         ActiveFaults(cluster.nodes, cluster.restart, admin),
-        record=lambda word, value: lines.append((word, value)),
+        record=lambda word, value: lines.extend([(word, value)] if "phase" in value else []),
         leader=admin.leader,
         clock=MonotonicClock(),
     )

@@ -292,7 +292,7 @@ def test_a_hunt_leads_to_its_finding_and_its_runs(visit):
     page.click("main a >> text=report")
     page.wait_for_url("**/20261123T101502Z-s2/report.html")
     page.go_back()
-    page.click("text=list its runs")
+    page.click("text=list its tests")
     page.wait_for_selector("tr[data-state=invalid]")
 
 

@@ -79,7 +79,7 @@ def start(request, tmp_path, monkeypatch):
         def lines(word):
             return [line["value"] for line in session.test.recorder.nemesis_lines if line["f"] == word]
 
-        return SimpleNamespace(steps=module.Steps(session), world=world, run=session.test, lines=lines)
+        return SimpleNamespace(steps=module.Steps(session), world=world, test=session.test, lines=lines)
 
     return start
 
