@@ -14,7 +14,7 @@ from capsize.checker.liveness.limits import PARTIAL_PARTITION, SLOWER_RESTART, S
 from capsize.checker.liveness.member_changes import MemberChanges
 from capsize.checker.liveness.passive_voters import Candidates
 from capsize.checker.liveness.vitals import Vitals
-from capsize.history.cluster.node_status import LETTERS
+from capsize.history.cluster.node_status import is_raft_role
 from capsize.history.cluster.roster import Roster
 from capsize.history.cluster.timeline import RecordedFault, Timeline, names
 
@@ -146,7 +146,7 @@ class Majorities:
             (
                 time_ns
                 for time_ns, status in answers
-                if time_ns >= since_ns and str(status.get("role")) in LETTERS and status.get("term") != 0
+                if time_ns >= since_ns and is_raft_role(status.get("role")) and status.get("term") != 0
             ),
             default=NEVER,
         )

@@ -12,6 +12,11 @@ WAS_POLLED = "was polled"
 """The `ev` of an anomaly's event that is a node's answer to a poll."""
 
 
+def is_raft_role(role: object) -> bool:
+    """Return whether a node with this role takes part in Raft, and is not still starting."""
+    return isinstance(role, str) and (role in LETTERS or role == "pre-candidate" or is_learner(role))
+
+
 def is_learner(role: object) -> bool:
     """Return whether a node with this role has no vote.
 

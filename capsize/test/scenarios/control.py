@@ -12,7 +12,7 @@ from capsize.cluster.cluster import leading
 from capsize.cluster.node import Node
 from capsize.cluster.system import NodeStatus
 from capsize.errors import AdapterError, Refused, UsageError, no_such
-from capsize.history.cluster.node_status import LETTERS, is_learner
+from capsize.history.cluster.node_status import is_learner, is_raft_role
 from capsize.history.cluster.roster import Roster
 from capsize.history.cluster.timeline import STEP_OF_SCENARIO
 from capsize.history.operation import Invocation
@@ -256,8 +256,7 @@ class ClusterControl:
         if not ends_ns or test.clock.now_ns() > max(ends_ns) + ns(within_s) or test.active.impaired(node.name):
             return False
         status = self.status(node)
-        has_role = status.role in (*LETTERS, "pre-candidate") or is_learner(status.role)
-        return (not has_role or status.term == 0) and is_running(node)
+        return (not is_raft_role(status.role) or status.term == 0) and is_running(node)
 
     def _poll(self, nodes: Collection[Node]) -> dict[str, NodeStatus | None]:
         unasked = [node.name for node in self.nodes if node not in nodes or self.test.active.held("paused", node.name)]

@@ -130,6 +130,7 @@ RECOVERED_S = {
     "restart before its last write": (fault("kill", ["n1"], 1, 2), 9),
     "role at once": (RESTART + line("status", 21, node="n1", role="follower"), 28),
     "role later": (RESTART + line("status", 24, node="n1", role="follower"), 30),
+    "asks for pre-votes": (RESTART + line("status", 24, node="n1", role="pre-candidate"), 30),
     "role in vitals": (RESTART + vitals(24, statuses={"n1": {"role": "follower"}}), 30),
     "role before": (RESTART + line("status", 18, node="n1", role="follower"), 50),
     "role of another node": (RESTART + line("status", 24, node="n2", role="follower"), 50),
