@@ -17,7 +17,7 @@ MIN_LENGTH = 6
 HEAD = 6
 """The first characters of a secret, by which it is looked up."""
 MAX_SEARCHES = 64
-"""So many searches for one head cost as much as a look-up at each position of the text."""
+"""This many searches for one head cost as much as a look-up at each position of the text."""
 MAX_BEFORE = 200
 """How far before a value its name is looked for."""
 _ORDINARY = re.compile(r"[\d.:-]+|(?=.{,15}$)[A-Za-z][a-z]*([ _-][a-z]+)?")

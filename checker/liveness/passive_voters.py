@@ -12,7 +12,7 @@ from capsize.history.cluster.node_status import Status, integer
 from capsize.history.cluster.timeline import Timeline
 
 TRANSFER, TRANSFER_NS = "transfer-leader", 2_000_000_000
-"""A node that stands so soon after a transfer to it was told to. A passive voter may obey that."""
+"""A node that stands this soon after a transfer to it only obeys the transfer, as a passive voter may."""
 
 
 class Candidates:
@@ -32,8 +32,8 @@ class Candidates:
         stood_before = False
         for status in self._answers[node]:
             stands = status.role == "leader" or _is_candidate(status)
-            is_told = (each.start_ns <= status.time_ns <= each.lines[-1].time_ns + TRANSFER_NS for each in transfers)
-            if stands and not stood_before and not any(is_told):
+            obeys = (each.start_ns <= status.time_ns <= each.lines[-1].time_ns + TRANSFER_NS for each in transfers)
+            if stands and not stood_before and not any(obeys):
                 return True
             stood_before = stands
         return False
