@@ -373,6 +373,11 @@ class RunConfig:
         short="-f",
         left_out=USUAL,
     )
+    conditions: str = option(
+        "",
+        "Comma-separated conditions from `capsize list conditions`, under which scenarios are played.",
+        metavar="NAMES",
+    )
     skip_faults: str = option("", "Comma-separated default faults and scenarios to skip.", metavar="NAMES")
     skip_operations: str = option("", "Comma-separated operations that clients do not send.", metavar="NAMES")
     seed: int = field(
@@ -446,6 +451,11 @@ class RunConfig:
     def has_default_faults(self) -> bool:
         """Whether capsize chooses the faults for the system and the backend, because the user named none."""
         return not self.schedule and len(self.faults) == 1 and self.faults[0] in DEFAULT_RUNS
+
+    @property
+    def condition_names(self) -> tuple[str, ...]:
+        """The names in `conditions`."""
+        return tuple(self.conditions.replace(",", " ").casefold().split())
 
     @property
     def skipped_faults(self) -> tuple[str, ...]:

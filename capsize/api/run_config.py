@@ -26,6 +26,7 @@ class RunOptions(TypedDict, total=False):
     bin: AnyPath
     workload: str | type
     faults: Names | Sequence[str | Callable[..., object]]
+    conditions: Names
     skip_faults: Names
     skip_operations: Names
     seed: int

@@ -54,6 +54,7 @@ from capsize.test.monitors.machine_watch import MachineWatch, raise_file_limit
 from capsize.test.monitors.proxy_check import bypass_warning
 from capsize.test.monitors.status_poller import StatusPoller
 from capsize.test.monitors.voter_watch import VoterWatch
+from capsize.test.output.conditions import TestConditions
 from capsize.test.output.node_data import keep_data
 from capsize.test.output.progress_listener import Phase, ProgressListener, RunProgress, WatchedListener
 from capsize.test.output.record import TestRecord
@@ -112,6 +113,7 @@ class RunningTest:
     ) -> None:
         self.plan = plan
         self.record = record
+        self.conditions = TestConditions(plan.config.condition_names, record)
         self.interruption = interruption or Interruption()
         self.waiter = self.interruption.waiter
         """Every wait of the test uses this waiter, or one derived from it. It is cancelled when the test ends early."""

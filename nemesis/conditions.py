@@ -1,0 +1,85 @@
+"""The hard conditions under which any scenario can be played. Scenarios do not know them; the session applies them.
+
+A test's name is its scenario and its conditions, joined by `+`, such as `restart+large+stopped`.
+"""
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from typing import Literal, get_args
+
+from capsize.errors import UsageError, no_such
+from capsize.nemesis.rules import Area
+from capsize.nemesis.scenario import Scenario
+
+Kind = Literal["size", "text", "past", "who", "down", "return", "disks"]
+JOIN = "+"
+EVERY_AREA: tuple[Area, ...] = get_args(Area)
+
+
+@dataclass(frozen=True, slots=True)
+class Condition:
+    """One hard value. A test has at most one condition of each kind."""
+
+    name: str
+    kind: Kind
+    says: str
+    """Completes "played …" and "only …"."""
+    areas: tuple[Area, ...]
+    """The groups of rules that it can affect."""
+    faults: tuple[str, ...] = ()
+    """The faults that it cannot do without."""
+
+
+_WITH_RESTARTS: tuple[Area, ...] = ("elections", "replication", "persistence", "members", "snapshots")
+
+CONDITIONS: Mapping[str, Condition] = {
+    each.name: each
+    for each in (
+        Condition("large", "size", "with large values", ("replication", "persistence", "members", "snapshots")),
+        Condition("text", "text", "with unusual text", ("replication", "persistence", "snapshots")),
+        Condition("past", "past", "on a cluster with a past", _WITH_RESTARTS),
+        Condition("first", "who", "with the first node in the main role", EVERY_AREA),
+        Condition("last", "who", "with the last node in the main role", EVERY_AREA),
+        Condition("stopped", "down", "if nodes are stopped cleanly", _WITH_RESTARTS, ("stop",)),
+        Condition("unpowered", "down", "if nodes lose their power", _WITH_RESTARTS, ("power-loss",)),
+        Condition("hung", "down", "if nodes hang", _WITH_RESTARTS, ("pause-process",)),
+        Condition("at-once", "return", "if nodes return at once, to the messages that have waited", _WITH_RESTARTS),
+        Condition("late", "return", "if nodes return late", _WITH_RESTARTS),
+        Condition("slow-disks", "disks", "on slow disks", EVERY_AREA, ("slow-disk:fsync",)),
+    )
+}
+
+
+def conditions_of(names: Iterable[str], *, flag: str = "--conditions") -> tuple[Condition, ...]:
+    """Return the conditions in the order of the table. Raises UsageError for an unknown one, or two of one kind.
+
+    >>> [each.name for each in conditions_of(["stopped", "large"])]
+    ['large', 'stopped']
+    """
+    by_kind: dict[Kind, Condition] = {}
+    for name in names:
+        if (condition := CONDITIONS.get(name.casefold())) is None:
+            raise no_such("condition", name, CONDITIONS, flag=flag)
+        if (other := by_kind.setdefault(condition.kind, condition)) is not condition:
+            raise UsageError(f"{flag}: {other.name} and {condition.name} exclude each other; give one of them")
+    return tuple(each for each in CONDITIONS.values() if each in by_kind.values())
+
+
+def name_with(scenario: str, conditions: Iterable[str]) -> str:
+    """Return the name of the test that plays a scenario under these conditions.
+
+    >>> name_with("restart", ["stopped", "large"]), name_with("restart", [])
+    ('restart+large+stopped', 'restart')
+    """
+    return JOIN.join([scenario, *(each.name for each in conditions_of(conditions))])
+
+
+def can_affect(condition: Condition, scenario: type[Scenario]) -> bool:
+    """Return whether a scenario is played differently under a condition. A user's scenario may be."""
+    if scenario.function is not None:
+        return True
+    if condition.kind == "who":
+        return scenario.about in ("follower", "leader")
+    if condition.kind in ("down", "return"):
+        return "kill" in scenario.faults
+    return True
