@@ -1,8 +1,8 @@
 """The rules by which runs confirm a fix. They are the same for real and simulated findings.
 
 A fix is confirmed if the program has changed, no run failed or may have failed, and so many runs could have triggered
-the bug that luck does not explain why they passed. A run counts only if its history shows the same conditions under
-which the finding's failure rate was measured.
+the bug that luck does not explain why they passed. A run counts only if its history shows the faults and conditions
+with which the finding's failure rate was measured.
 """
 
 from collections import Counter
@@ -212,6 +212,9 @@ def _lack_of_chances(outcome: Outcome, finding: Finding) -> str | None:
         return f"the state was not compared at the step `{finding.must_survive}`, which showed the anomaly"
     if not isinstance(finding.reproducer, RealReproducer):
         return None
+    for name, reason in outcome.skipped_conditions.items():
+        if name in finding.applied_conditions:
+            return f"every failure had the condition {name}, but this run skipped it: {reason}"
     if lack := _lack_of_faults(outcome, finding, finding.reproducer.schedule) or _lack_of_last_look(outcome, finding):
         return lack
     config = finding.reproducer.config

@@ -50,7 +50,7 @@ class Finding:
     after_answers: int = 0
     """The usual numbers of faults and of successful operations until then."""
     without: Mapping[str, Tally] = field(default_factory=dict[str, Tally])
-    """For kinds of faults and for settings, the tries without each."""
+    """For conditions, kinds of faults and settings, the tries without each."""
     causes: tuple[str, ...] = ()
     """The assumptions that fit every failing history."""
     operations: tuple[str, ...] = ()
@@ -98,6 +98,11 @@ class Finding:
     """The version of capsize that measured the rate on real nodes."""
     rate_is_outdated: bool = False
     """Whether the rate was measured under a load that capsize cannot repeat. Clean runs then pass, but prove no fix."""
+    applied_conditions: Mapping[str, str] = field(default_factory=dict[str, str])
+    """The conditions that had an effect in every failure, each with its `PlayedCondition.says`.
+
+    A run that skips one of them does not count.
+    """
 
     @property
     def clean_runs_needed(self) -> int | None:
@@ -108,6 +113,12 @@ class Finding:
         if not self.tally.tries:
             return UNMEASURED_FRESH_SEEDS
         return None if needed is None else max(needed, MIN_FRESH_SEEDS)
+
+    @property
+    def needs(self) -> set[str]:
+        """The conditions, faults and settings without which no try failed, unless luck explains that."""
+        clean = {name: tally for name, tally in self.without.items() if not tally.came_back}
+        return {name for name, tally in clean.items() if self.tally.is_higher_than(tally)}
 
     def has_same_origin(self, other: Finding) -> bool:
         """Return whether both are about the same failure of one run. Without an `origin`, seed and program decide."""

@@ -1,6 +1,7 @@
 """The report and issue.md of a finding. They show its simplest failure, and add what only several runs can tell."""
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -8,6 +9,7 @@ from capsize.diagnosis.cause.sentences import general_clause
 from capsize.finding.file import FILE, Finding
 from capsize.finding.text import facts_of, rate_sentence
 from capsize.history import store
+from capsize.history.cluster.conditions import CONDITIONS_KEY, played_conditions
 from capsize.history.formats import read_history
 from capsize.history.verdict import Verdict
 from capsize.report.issue import Repetition, issue_text, write_issue
@@ -19,7 +21,7 @@ def write_up(finding: Finding, run: Path) -> None:
     """Let the report and the issue of a run be about the finding that the run shows."""
     from capsize.report.html.page import write_html
 
-    open_report_with(finding.anomaly, run)
+    open_report_with(finding.anomaly, run, finding.needs)
     store.write_text(run / store.ISSUE, issue_of(finding, run))
     with store.store_errors(run, "write the report"):
         write_html(run)
@@ -36,14 +38,18 @@ def issue_of(finding: Finding, run: Path, notes: str = "") -> str:
         return issue_text(run, repetition=repetition, how_often=how_often, cause=cause)
 
 
-def open_report_with(anomaly: str, folder: Path) -> None:
-    """Let the report of a run open with this anomaly, not with another one."""
+def open_report_with(anomaly: str, folder: Path, needed: Collection[str] = ()) -> None:
+    """Let the report of a run open with this anomaly, and say that it shows only under the `needed` conditions."""
     run = StoredRun.read(folder)
-    if run.problems or run.facts.get(FINDING) == anomaly or not (folder / store.REPORT).is_file():
+    metadata: dict[str, Any] = {**run.facts, FINDING: anomaly}
+    played = played_conditions(run.facts)
+    marked = [replace(each, is_needed=each.skipped is None and each.name in needed) for each in played]
+    if marked != played:
+        metadata[CONDITIONS_KEY] = [each.to_json() for each in marked]
+    if run.problems or metadata == run.facts or not (folder / store.REPORT).is_file():
         return
-    metadata = {**run.facts, FINDING: anomaly}
     store.write_json(folder / store.RUN, metadata)
-    if StoredRun.read(folder).root_cause != run.root_cause:
+    if marked != played or StoredRun.read(folder).root_cause != run.root_cause:
         from capsize.report.html.page import write_html
 
         with store.store_errors(folder, "write the report"):

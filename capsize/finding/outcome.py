@@ -2,7 +2,7 @@
 
 import json
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import NamedTuple
 
@@ -20,6 +20,7 @@ from capsize.diagnosis.suspect_scenarios import shown_ns, suspect_scenarios, wit
 from capsize.finding.progress import UnreachedPlay, steps_before, unreached_plays
 from capsize.finding.suspicion import suspicion_of
 from capsize.history import store
+from capsize.history.cluster.conditions import played_conditions
 from capsize.history.cluster.crash_points import CRASH_POINT, KnownPoints, crashes_of
 from capsize.history.cluster.scenarios import EVERY_NODE
 from capsize.history.cluster.schedule_steps import begun_scenarios, scheduled_faults
@@ -164,6 +165,10 @@ class Outcome(Record):
     """Whether the run would be clean if it had reached these."""
     steps_before: tuple[str, ...] | None = None
     """What the likeliest of `scenarios` had begun, if the anomaly came before its state."""
+    conditions: Mapping[str, str] = field(default_factory=dict[str, str])
+    """The conditions that had an effect, each with its `PlayedCondition.says`."""
+    skipped_conditions: Mapping[str, str] = field(default_factory=dict[str, str])
+    """The other conditions of the test, each with the reason."""
 
     @property
     def scenario(self) -> str | None:
@@ -259,8 +264,11 @@ def observe(
     figures, health = run.verdict.figures, HealthFigures.of(run.verdict.figures)
     crashed = _points_of_scenarios(timeline, "points")
     attempt = Attempt.from_json(JsonObject.of(figures.get(FIGURE)))
+    conditions = played_conditions(run.facts)
     return replace(
         outcome,
+        conditions={each.name: each.says for each in conditions if each.skipped is None},
+        skipped_conditions={each.name: each.skipped for each in conditions if each.skipped is not None},
         seen_s=None if seen_ns is None else _seconds(seen_ns),
         strikes=tuple(sorted(strikes, key=lambda strike: strike.start_s)),
         answers=health.successes if seen_ns is None else _count_answers(folder / store.HISTORY, seen_ns),

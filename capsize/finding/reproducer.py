@@ -75,6 +75,8 @@ class RealReproducer:
         others = {name: getattr(config, name) for name in LOAD_FIELDS if name not in keeps}
         if not system.node_count and "nodes" not in keeps:
             others["nodes"] = config.nodes
+        if config.conditions and "conditions" not in keeps:
+            others["conditions"] = ",".join(config.condition_names)
         fixed = replace(config, options={name: value for name, value in config.options.items() if name not in varied})
         candidate = Candidate(self.schedule, config.time_limit_s, settings, others, self.every_s)
         return replace(self, config=fixed), candidate

@@ -19,6 +19,7 @@ from capsize.finding.project_folder import in_project
 from capsize.finding.recorded_schedule import only_struck
 from capsize.finding.reproducer import RealReproducer, SimulatedReproducer
 from capsize.history import store
+from capsize.history.cluster.conditions import played_conditions
 from capsize.history.json_object import JsonObject
 from capsize.history.migrations.findings import (
     fingerprint_of_driver,
@@ -141,7 +142,9 @@ def finding_of_run(folder: Path, anomaly: str) -> Finding:
         schedule = only_struck(schedule_of(folder), folder / store.HISTORY)
     config = config_of(run)
     reproducer = RealReproducer(config, schedule)
-    return Finding(anomaly, reproducer, directory, run.text("fingerprint") or None, origin=folder.name)
+    applied = {each.name: each.says for each in played_conditions(run) if each.skipped is None}
+    fingerprint = run.text("fingerprint") or None
+    return Finding(anomaly, reproducer, directory, fingerprint, origin=folder.name, applied_conditions=applied)
 
 
 def directory_of(run: JsonObject) -> Path:

@@ -38,20 +38,23 @@ def cost_sentence(finding: Finding) -> str | None:
 
 
 def facts_of(finding: Finding) -> list[tuple[str, str]]:
-    """Return labelled lines. A fault or setting is called needed only if the tries without it show that."""
+    """Return labelled lines. A condition, fault or setting is called needed only if the tries without it show that."""
     reproducer = finding.reproducer
     if not isinstance(reproducer, RealReproducer):
         return [("with", f"{reproducer.trial.size}; the simulator's checks of liveness may add faults")]
-    config, lines = reproducer.config, list[tuple[str, str]]()
-    kinds = list(dict.fromkeys(step.kind for step in reproducer.schedule.steps))
+    config, steps, lines = reproducer.config, reproducer.schedule.steps, list[tuple[str, str]]()
+    kinds = list(dict.fromkeys(step.kind for step in steps))
     others = [] if kinds else ["no fault"]
-    for name in (*kinds, *(f"{option}={value}" for option, value in config.options.items())):
+    settings = (f"{option}={value}" for option, value in config.options.items())
+    for name in (*config.condition_names, *kinds, *settings):
         without = finding.without.get(name, Tally())
-        shown = with_length(name, reproducer.schedule.steps)
-        if finding.tally.is_higher_than(without):
-            lines.append(("helps" if without.came_back else "needs", f"{shown}  (without it: {without})"))
-        else:
+        shown = f"the condition {name}" if name in config.condition_names else with_length(name, steps)
+        if not finding.tally.is_higher_than(without):
             others.append(shown)
+            continue
+        if says := finding.applied_conditions.get(name):
+            shown += f": it fails {'only' if name in finding.needs else 'more often'} {says}"
+        lines.append(("needs" if name in finding.needs else "helps", f"{shown}  (without it: {without})"))
     lines.append(("with", ", ".join([*others, count(config.nodes, "node"), f"the workload {config.workload}"])))
     if finding.shown_in is not None:
         kind = built_in_scenario(finding.shown_in)

@@ -7,7 +7,7 @@ from capsize.errors import StoreError
 
 FIRST = 1
 """The version of a file that states none, and of every kind that `VERSIONS` does not list."""
-VERSIONS = {"finding.json": 6, "history.jsonl": 8, "hunt.json": 2, "run.json": 2, "trial.json": 4}
+VERSIONS = {"finding.json": 7, "history.jsonl": 8, "hunt.json": 2, "run.json": 2, "trial.json": 4}
 """By the name of a file, the version that capsize writes. Raise it if a reader of that version would misjudge a new
 file; a key that a reader may ignore needs no new version."""
 

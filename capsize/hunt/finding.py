@@ -102,7 +102,7 @@ class HuntFinding:
     def write_up(self) -> None:
         """Write all its files, and let the report of its smallest test open with it."""
         run = self.run(self.best)
-        open_report_with(self.name, run)
+        open_report_with(self.name, run, self.finding.needs)
         self.sentence = _describe(self.name, run)
         if isinstance(reproducer := self.finding.reproducer, SimulatedReproducer):
             about = {"finding": self.name, "found_with": self.found_with}

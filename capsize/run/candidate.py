@@ -102,6 +102,15 @@ class Candidate:
         return replace(self, settings={other: value for other, value in self.settings.items() if other != name})
 
     @property
+    def conditions(self) -> tuple[str, ...]:
+        """The names of the conditions that shrinking may drop."""
+        return tuple(self.others.get("conditions", "").replace(",", " ").split())
+
+    def without_conditions(self, *names: str) -> Candidate:
+        """Return the candidate without these conditions."""
+        return self.with_options(conditions=",".join(name for name in self.conditions if name not in names))
+
+    @property
     def kinds(self) -> tuple[str, ...]:
         """The kinds of its faults."""
         return tuple(dict.fromkeys(step.kind for step in self.schedule.steps))
@@ -122,7 +131,7 @@ class Candidate:
         steps, nodes = self.schedule.steps, self.others.get("nodes", 0)
         harm = sum(severity(step.fault) for step in steps)
         kinds = len(self.kinds) + NAMED_KINDS * any(map(chooses_point, steps))  # any crash point stands for many
-        return kinds, len(self.settings), nodes, len(steps), harm, -len(self.skipped_operations)
+        return kinds, len(self.conditions), len(self.settings), nodes, len(steps), harm, -len(self.skipped_operations)
 
     @cached_property
     def digest(self) -> str:
@@ -139,7 +148,7 @@ class Candidate:
         faults = " + ".join(with_length(kind, self.schedule.steps) for kind in self.kinds) or "no fault"
         if len(self.kinds) > NAMED_KINDS:
             faults = f"{count(len(self.schedule.steps), 'fault')} of {len(self.kinds)} kinds"
-        parts = [faults if self.every_s is None else f"{faults} in a loop"]
+        parts = [faults if self.every_s is None else f"{faults} in a loop", *self.conditions]
         if "nodes" in self.others:
             parts.append(count(self.others["nodes"], "node"))
         if "workload" in self.others:

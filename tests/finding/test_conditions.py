@@ -37,7 +37,7 @@ def stored(folder, finding=FINDING, without=()):
 
 def test_the_file_states_the_load_even_where_it_is_the_default(tmp_path):
     data = FINDING.to_json(tmp_path)
-    assert (data["version"], data["skip_operations"], data["recovery_timeout_s"]) == (6, "", 30)
+    assert (data["version"], data["skip_operations"], data["recovery_timeout_s"]) == (7, "", 30)
 
 
 def test_the_file_keeps_all_conditions(tmp_path):

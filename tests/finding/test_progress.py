@@ -196,7 +196,7 @@ def test_a_bug_with_two_symptoms_gets_a_rate_until_one_shows_without_the_scenari
     crashed = run(tmp_path, REACHED, anomaly=crash(7), guilty=[NAME])
     finding = concluded(stale, crashed, crashed, stale)
     assert (finding.anomaly, finding.symptoms, finding.tally) == ("crashed", ("stale-read",), Tally(3, 3))
-    assert finding.to_json(tmp_path)["version"] == 6
+    assert finding.to_json(tmp_path)["version"] == 7
     assert replace(finding, origin="run").has_same_origin(replace(FINDING, origin="run"))
 
     finding = concluded(stale, crashed, crashed, stale, run(tmp_path, anomaly=crash(7), guilty=[NAME]))

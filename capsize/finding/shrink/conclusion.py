@@ -22,7 +22,7 @@ MIN_ROUNDS = 3
 
 
 def conclude(search: Search, anomaly: str, fixed: RealReproducer, directory: Path) -> Finding:
-    """Return the best finding so far. `fixed` has what the candidates of the search do not."""
+    """Return the best finding so far. `fixed` holds the settings that shrinking never changes."""
     best, failures = search.best, [each.outcome for each in search.failures_of_best]
     names = Counter(name for outcome in failures for name in outcome.related)
     times_s = [outcome.seen_s for outcome in failures if outcome.seen_s is not None]
@@ -41,9 +41,10 @@ def conclude(search: Search, anomaly: str, fixed: RealReproducer, directory: Pat
         faults = tuple(fault for fault in faults if fault not in later)
         # A replay may count runs that did not reach the scenario, so the rate must count them, too.
         rate += Tally(0, sum(each.outcome.doubts_only_scenarios for each in search.log.of(best, Purpose.MEASURE)))
+    reproducer = fixed.shrunk_to(counted)
     return Finding(
         name,
-        fixed.shrunk_to(counted),
+        reproducer,
         directory,
         failures[-1].fingerprint,
         rate,
@@ -70,6 +71,11 @@ def conclude(search: Search, anomaly: str, fixed: RealReproducer, directory: Pat
         symptoms=tuple(other for other in dict.fromkeys((anomaly, *names)) if not are_related(name, other)),
         steps_before=steps_before,
         release=__version__,
+        applied_conditions={
+            name: failures[-1].conditions[name]
+            for name in _common([list(outcome.conditions) for outcome in failures])
+            if name in reproducer.config.condition_names
+        },
     )
 
 

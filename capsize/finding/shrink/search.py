@@ -2,7 +2,7 @@
 
     search     candidates compete by their measured rates; `moves.py` makes them, `strategies.py` orders them
     measure    fresh tries of the winner give its rate
-    control    tries without each of its faults and settings show what it needs
+    control    tries without each of its conditions, faults and settings show what it needs
 
 If the winner turns out to fail seldom, the search goes on. Time that is left in the end makes its rate more exact.
 
@@ -116,7 +116,7 @@ class Search:
     def _reserve_s(self, total_s: float, workers: int) -> float:
         """Return the time that the search leaves for measuring."""
         measuring_s, leader = self._measuring_s() / workers, self._leader().candidate
-        if leader.is_loop_of_scenarios and self._measured_form(leader) is None:
+        if leader.is_loop_of_scenarios and not leader.conditions and self._measured_form(leader) is None:
             return measuring_s  # the loop is already small, so measuring its rate matters more than shrinking it
         is_unreproduced = not any(each.outcome.came_back for each in self.log.tries)
         if is_unreproduced and self.first.outcome.scenarios and measuring_s > total_s:
@@ -251,8 +251,9 @@ def _is_disappointing(fresh: Sequence[Try]) -> bool:
 
 
 def controls_of(winner: Candidate) -> dict[str, Candidate]:
-    """Return for each kind of fault and each setting the winner without it; nothing if it has too many to try."""
+    """Return the winner without each condition, kind of fault and setting. With many kinds, only conditions count."""
+    controls = {name: winner.without_conditions(name) for name in winner.conditions}
     if len(winner.kinds) > MAX_KINDS:
-        return {}
-    controls = {kind: winner.without_kind(kind) for kind in winner.kinds}
+        return controls
+    controls |= {kind: winner.without_kind(kind) for kind in winner.kinds}
     return controls | {f"{name}={value}": winner.without_setting(name) for name, value in winner.settings.items()}

@@ -43,9 +43,15 @@ class Strategies:
     def wishes(self) -> Wishes:
         """Yield what is worth a try, the most urgent first."""
         if self._scenario_suffices:
-            concentrations = _once(moves.concentrations(self._best, self._suspects))
-            return chain([(self._best, CONTENDER_TRIES)], self._confirm_contenders(), concentrations, self._simplify())
+            return chain(
+                self._drop_conditions(),
+                [(self._best, CONTENDER_TRIES)],
+                self._confirm_contenders(),
+                _once(moves.concentrations(self._best, self._suspects)),
+                self._simplify(),
+            )
         return chain(
+            self._drop_conditions(),
             self._repeat_scenario(),
             self._try_last_point(),
             self._open(),
@@ -58,6 +64,13 @@ class Strategies:
             self._speed_up(),
             self._look_further(),
         )
+
+    def _drop_conditions(self) -> Wishes:
+        """Once the bug has reproduced, drop conditions first: they slow every further try down."""
+        best = self._best
+        if best.conditions and len(self._failures) > 1 and self.leader.share >= SELDOM:
+            yield best.without_conditions(*best.conditions), 1
+            yield from _once(map(best.without_conditions, best.conditions))
 
     def _repeat_scenario(self) -> Wishes:
         """Begin with the scenario in which the anomaly showed."""

@@ -23,7 +23,7 @@ class Purpose(StrEnum):
     MEASURE = "measure"
     """A fresh try of the winner. The tries that made it win would overstate its rate."""
     CONTROL = "control"
-    """The winner without one kind of fault or one setting."""
+    """The winner without one condition, kind of fault or setting."""
     CHECK = "check"
     """The first try after an interruption. Its fingerprint shows whether the saved tries still hold."""
 

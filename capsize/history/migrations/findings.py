@@ -6,7 +6,8 @@
 | 2 | 0.7; simulated ones up to 0.11 | the fingerprint of 0.7 may cover other files |
 | 3 | 0.8; simulated ones up to 0.11 | the fingerprint may be followed by "/" and that of 0.7 |
 | 4, 5 | 0.9, 0.10 | scripts ran beside the random faults, unless `aim` was "none" or scenarios were played |
-| 6 | from 0.11 | in 0.11, `aim` played the scenarios of some scripts before the schedule |
+| 6 | 0.11, 0.12 | in 0.11, `aim` played the scenarios of some scripts before the schedule |
+| 7 | from 0.13 | may have `conditions`, which a reader of 0.12 would ignore |
 """
 
 from collections.abc import Mapping, Sequence
