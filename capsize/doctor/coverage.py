@@ -3,11 +3,11 @@
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 
-from capsize.cluster.backends.backend import Backend
 from capsize.cluster.system import OPTIONAL, System, why_without
 from capsize.errors import Declined
 from capsize.nemesis.faults import FAULTS
-from capsize.test.plan.facts import refusals
+from capsize.test.plan.facts import Facts
+from capsize.test.plan.why_not import why_not
 
 LEVELS = {"traces": "L3 event traces", "dump_log": "L2 dumped logs", "status": "L1 polled state"}
 """Optional hook -> the level of evidence that it gives; the highest level first."""
@@ -28,14 +28,15 @@ def require(system: System, *hooks: str) -> None:
 
 @dataclass(frozen=True, slots=True)
 class Coverage:
-    """The evidence that a system gives, and the faults that are possible with it."""
+    """The evidence that a system gives, and the faults that are possible with that system."""
 
     level: str
     hooks: Sequence[str]
-    """The optional hooks that it has."""
+    """The optional hooks of the adapter."""
     possible: Sequence[str]
     refused: Mapping[str, Sequence[str]]
-    """A reason -> the faults that are refused for it."""
+    """A reason -> the faults that are refused for that reason."""
+    has_groups: bool = False
 
     def summary(self) -> str:
         """Return one line with the evidence and the number of faults."""
@@ -49,28 +50,11 @@ class Coverage:
         return [f"evidence  {self.level}{written}", f"faults    {', '.join(self.possible) or 'none'}", *refused]
 
 
-def coverage(system: System, backend: Backend, refuses: Mapping[str, str] | None = None) -> Coverage:
-    """Return what can be tested on a system with this backend.
-
-    `refuses` are the capabilities that do not work with the running servers; by default, the adapter says which.
-    """
-    has = system.capabilities()
-    level = next((level for hook, level in LEVELS.items() if hook in has), "L0 client histories only")
-    able, spared = (
-        backend.capabilities(),
-        refusals(system.refuses(backend.name), backend) if refuses is None else refuses,
-    )
-    possible: list[str] = []
+def coverage(facts: Facts) -> Coverage:
+    """Return the evidence that a system gives, and the faults that a user may name, with the reasons of a run."""
+    level = next((level for hook, level in LEVELS.items() if hook in facts.hooks), "L0 client histories only")
     refused: dict[str, list[str]] = {}
-    for word, fault in FAULTS.items():
-        reason = next((backend.why_not(need) for need in sorted(fault.needs - able)), "")
-        reason = reason or next((spared[need] for need in sorted(fault.needs & spared.keys())), "")
-        if not reason and "status" not in has and fault.needs_status():
-            reason = why_without(system, ["status"]) or "status() is not written, so the leader is unknown"
-        if not reason and fault.hooks - has:
-            reason = why_missing(system, fault.hooks)
-        if reason:
-            refused.setdefault(reason, []).append(word)
-        else:
-            possible.append(word)
-    return Coverage(level, sorted(has), possible, refused)
+    for word in FAULTS:
+        refused.setdefault(why_not(word, facts, is_named=True), []).append(word)
+    possible = refused.pop("", [])
+    return Coverage(level, sorted(facts.hooks), possible, refused, facts.has_groups)

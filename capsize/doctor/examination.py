@@ -4,7 +4,7 @@ import secrets
 import tempfile
 from collections.abc import Callable, Collection, Generator, Iterator, Mapping
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from capsize.cluster.backends.backend import Backend
@@ -194,7 +194,7 @@ def _examine(
                 report(skipped(name, f"needs {operation}, which `lacks` names; name your workload with --workload"))
                 wanted.remove(name)
         refused = refused_while_running(session.cluster)
-        examination.coverage = coverage(session.adapter, backend, refused)
+        examination.coverage = coverage(replace(session.test.plan.on(backend), refused=refused))
         statuses = filter(None, session.statuses().values())
         examination.gains = gains(session.adapter, backend.capabilities() - refused.keys(), statuses)
         if replies.has_unknown_answers(session):  # every other check would wait for them in vain

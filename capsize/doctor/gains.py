@@ -16,7 +16,7 @@ STATUS_FIELDS = {
     "base_index": "proof that a scenario has reached its snapshot, or that no snapshot has hidden the log",
 }
 """Field of the status -> what it gains."""
-WITH_STATUS = "capsize can then make any node lead; a default run needs no other hook"
+WITH_STATUS = "capsize can then make any node lead, and most tests need no other hook"
 EFFECTS: Mapping[tuple[str, ...], str] = {
     ("status",): WITH_STATUS,
     ("transfer_leadership",): "makes a node lead faster and more surely than capsize's cuts do",

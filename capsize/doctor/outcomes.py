@@ -44,7 +44,7 @@ def answers(session: DoctorSession) -> Iterator[CheckResult]:
     if absent is not None:
         odd = True
         yield bad("answers", f"a key that was never written returns {absent!r}; expected None")
-    others: dict[str, Value] = {"cas": (1, 2), "put": 1, "get": None, "delete": None, "append": 1, "incr": 1}
+    others: dict[str, Value] = {"cas": (1, 2), "put": 1, "get": None, "delete": None, "append": "1;", "incr": 1}
     for f, argument in others.items():
         try:
             op = Invocation(f, session.key(), argument)

@@ -52,6 +52,10 @@ class ResultRow:
     repeat: str | None = None
     other_tries: tuple[str, ...] = ()
     """The result and the reason of each try that does not count."""
+    missed_tries: int = 0
+    """How many of the other tries only missed their state."""
+    skipped_conditions: Mapping[str, Any] = field(default_factory=dict[str, Any])
+    """Each condition that the server could not take, with the reason."""
 
     @classmethod
     def from_json(cls, row: JsonObject) -> ResultRow:

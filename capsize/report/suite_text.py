@@ -1,4 +1,4 @@
-"""The record of a run as text: its verdict, a line for each test, and the failures by kind."""
+"""The record of a run as text: its verdict, what was not tested, and the failures by kind."""
 
 import shlex
 from collections.abc import Sequence
@@ -10,16 +10,16 @@ from capsize.history.suite_record import Result, ResultRow, SuiteRecord
 from capsize.history.verdict import Verdict, validity_name
 from capsize.report.text import first_line, logged_notes, note_lines, unchecked, upgrade_text
 from capsize.report.timers_text import timer_notes
+from capsize.report.untested import MAX_REASON, untested_lines
 from capsize.text.formatting import count, terminal_line, visible
 from capsize.text.paths import relative
 from capsize.text.wrapping import wrapped
 
-MAX_REASON = 240
 NAME_WIDTH = 28
 """A longer name pushes the rest of its line to the right."""
 MAX_NOTES = 8
-MAX_LISTED = 100
-"""Of more tests, as with --for, only those that failed or are unknown get a line."""
+MAX_PASSES = 10
+"""If more tests have passed, the verdict only counts them."""
 
 
 def totals(record: SuiteRecord) -> str:
@@ -62,23 +62,20 @@ def row_lines(row: ResultRow, max_lines: int | None = None) -> list[str]:
 
 
 def suite_lines(record: SuiteRecord, root: Path, *, lists_passed: bool = True) -> list[str]:
-    """Return the verdict of a run with its tests. `root` is its store.
+    """Return the verdict of a run with its tests. `root` is the store.
 
-    Without `lists_passed`, a test that passed at its first try gets no line.
+    Without `lists_passed`, a test that passed gets a line only if another of its tries failed or was unknown.
     """
     lines = [headline(record), *(line for reason in record.because for line in wrapped("  because ", reason))]
     lines += wrapped("  checked ", record.checked)
-    unplayed: dict[tuple[Result, str], list[str]] = {}
+    listed = {Result.FAILED, Result.IGNORED, Result.UNKNOWN}
+    if lists_passed and record.counts.get(Result.PASSED, 0) <= MAX_PASSES:
+        listed.add(Result.PASSED)
     for row in record.tests:
-        if row.result in (Result.SKIPPED, Result.LEFT):
-            unplayed.setdefault((row.result, visible(row.reason or "", MAX_REASON)), []).append(row.name)
-        elif row.result == Result.PASSED and not lists_passed and not row.other_tries:
-            continue
-        elif len(record.tests) <= MAX_LISTED or row.result in (Result.FAILED, Result.IGNORED, Result.UNKNOWN):
+        if row.result in listed or len(row.other_tries) > row.missed_tries:
             lines += row_lines(row)
             lines += [line for text in row.other_tries for line in wrapped(" " * 10, visible(text, MAX_REASON))]
-    for (result, reason), names in unplayed.items():
-        lines += wrapped(f"  {result:<8}", ": ".join(filter(None, [", ".join(names), reason])))
+    lines += untested_lines(record.tests)
     for rows in record.failures().values():
         lines += wrapped("  failure ", f"{failure_name(rows[0])} in {', '.join(row.name for row in rows)}")
         lines.append(terminal_line(f"          {relative(root / str(rows[0].folder) / store.REPORT)}"))
@@ -100,7 +97,7 @@ def unselected_lines(record: SuiteRecord) -> list[str]:
 def notes_of(verdicts: Sequence[Verdict], timed: Sequence[Verdict]) -> tuple[str, ...]:
     """Return what the tests of a run have seen beside their results, and the checks that none of them could make.
 
-    `timed` are the verdicts of those that tested deadlines.
+    `timed` are the verdicts of the tests of deadlines.
     """
     gaps = [set(unchecked(verdict)) for verdict in verdicts]
     notes = [

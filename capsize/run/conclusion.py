@@ -14,6 +14,7 @@ from capsize.report.checked import checked
 from capsize.report.suite_text import notes_of
 from capsize.report.text import operations_of
 from capsize.run.next_step import next_step
+from capsize.run.result import TestResult
 from capsize.run.supply import Entry, Suite
 from capsize.run.test import RANDOM
 from capsize.test.plan.setup import LastCheck
@@ -25,7 +26,7 @@ PASSES = (Result.PASSED, Result.IGNORED)
 
 @dataclass(frozen=True, slots=True)
 class FinishedRun:
-    """A run that has ended. `verdict` is that of the test which `decides`, with the doubts and scenarios of all."""
+    """A run that has ended. `verdict` is the deciding test's, with the doubts and scenarios of all tests."""
 
     config: RunConfig
     record: SuiteRecord
@@ -42,12 +43,12 @@ class FinishedRun:
 
     @property
     def report(self) -> Path | None:
-        """The report of that test."""
+        """The report of the test that gives the verdict."""
         return self.decides.report
 
     @property
     def tests(self) -> list[Finished]:
-        """Its tests that have a folder."""
+        """The tests that have a folder."""
         return [entry.played.finished for entry in self.entries if entry.played.finished is not None]
 
     @property
@@ -58,7 +59,7 @@ class FinishedRun:
 
     @property
     def ignored(self) -> list[str]:
-        """The words of --ignore that its tests showed."""
+        """The names of --ignore that matched an anomaly of a test."""
         ignored = (entry.played.ignored for entry in self.entries)
         return list(dict.fromkeys(name for each in ignored if each is not None for name in each.names))
 
@@ -89,6 +90,7 @@ def row_of(entry: Entry, suite: Suite) -> ResultRow:
     """Return the row of a test in the record."""
     test, played, finished = entry.test, entry.played, entry.played.finished
     rule = rule_of(test.scenario or "", played.anomaly)
+    others = dict(_other_tries(entry))
     return ResultRow(
         test.name,
         played.result,
@@ -102,18 +104,23 @@ def row_of(entry: Entry, suite: Suite) -> ResultRow:
         None if rule is None else rule.says,
         test.config.seed,
         (test.setup.repeat or suite.command(test.config)) if entry.tries else None,
-        tuple(_other_tries(entry)),
+        tuple(
+            ": ".join(filter(None, [f"try {number} {other.result}", other.anomaly, other.reason]))
+            for number, other in others.items()
+        ),
+        sum(other.result == Result.MISSED for other in others.values()),
     )
 
 
-def _other_tries(entry: Entry) -> Iterator[str]:
+def _other_tries(entry: Entry) -> Iterator[tuple[int, TestResult]]:
+    """Yield the number and the result of each try that does not count."""
     for number, ended in enumerate(entry.tries, start=1):
         played = ended.played
         is_counted = played is entry.played or (
             played.finished is not None and played.finished is entry.played.finished
         )
         if not is_counted:
-            yield ": ".join(filter(None, [f"try {number} {played.result}", played.anomaly, played.reason]))
+            yield number, played
 
 
 def final_record(suite: Suite) -> SuiteRecord:

@@ -19,10 +19,13 @@ from capsize.cluster.loading.guard import guard
 from capsize.cluster.node import Command, Node
 from capsize.cluster.system import NodeStatus, System
 from capsize.cluster.systems.raft import ReferenceRaft
+from capsize.config import RunConfig
 from capsize.doctor import CHECKS, Examination, examine, leadership, optional_hooks
 from capsize.doctor.coverage import coverage
 from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation, Reply
+from capsize.test.plan.planner import plan_without_faults
+from capsize.workloads.framework import loading
 
 from . import wrong
 
@@ -327,13 +330,18 @@ def test_faults_that_need_a_hook_which_is_not_written_are_refused_with_its_name(
             raise NotImplementedError
 
     place = LocalBackend("coverage", disk="plain")
-    refused = "\n".join(coverage(Plain(), place).lines())
+
+    def lines(system: System) -> list[str]:
+        plan = plan_without_faults(RunConfig(seed=0), system, loading.make("register", 0, 1))
+        return coverage(plan.on(place)).lines()
+
+    refused = "\n".join(lines(Plain()))
     assert "evidence  L0 client histories only" in refused
-    assert re.search(r"^refused   .*kill-leader.*: status\(\) is not written", refused, re.MULTILINE)
-    output = "\n".join(coverage(Tells(), place).lines())
-    assert re.search(r"^refused   .*remove-member.*: members\(\), add_member\(\), ", output, re.MULTILINE)
-    assert re.search(r"^refused   .*power-loss.*: local: ", refused, re.MULTILINE)
-    possible = coverage(ReferenceRaft(), place).lines()[1]
+    assert re.search(r"^refused   .*kill-leader.*: needs the hook `status`", refused, re.MULTILINE)
+    output = "\n".join(lines(Tells()))
+    assert re.search(r"^refused   .*remove-member.*: needs the hooks `members`, `add_member`, ", output, re.MULTILINE)
+    assert re.search(r"^refused   .*power-loss.*: needs disks, which local ", refused, re.MULTILINE)
+    possible = lines(ReferenceRaft())[1]
     assert "kill-leader" in possible
     assert "remove-member" in possible
 

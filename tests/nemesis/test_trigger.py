@@ -108,11 +108,11 @@ def test_failpoints_and_hooks_the_system_does_not_have_are_refused_before_anythi
     path.write_text('{"steps": [{"duration_s": 1, "when": {"failpoint": "after_apend"}, "fault": {"fault": "kill"}}]}')
     with pytest.raises(UsageError, match="did you mean 'after_append'"):
         plan_test(RunConfig(seed=1, schedule=str(path)))
-    with pytest.raises(Refused, match="crash-before-reply needs failpoints, arm, which the adapter of nats"):
+    with pytest.raises(Refused, match="crash-before-reply needs the hooks `failpoints`, `arm`"):
         plan_test(RunConfig(seed=1, system="nats", faults=("crash-before-reply",)))
     for system, why in (("nats", "JetStream chooses"), ("pysyncobj", "PySyncObj changes members only with")):
-        lacking = "remove-member needs members, add_member, remove_member, which the adapter of"
-        with pytest.raises(Refused, match=rf"{lacking} {system} does not have: {why} .* \(docs/reference/systems.md\)"):
+        lacking = "remove-member needs the hooks `members`, `add_member`, `remove_member`"
+        with pytest.raises(Refused, match=f"{lacking}, but {why}"):
             plan_test(RunConfig(seed=1, system=system, faults=("remove-member",)))
 
 

@@ -168,7 +168,7 @@ def test_an_adapter_keeps_its_own_faults_after_the_scenarios() -> None:
     ("words", "name", "reason"),
     [
         ("--nodes 1", "new-leader", "needs 3 nodes or more; --nodes is 1"),
-        ("--system zookeeper", "join", "needs members, add_member, remove_member, which the adapter of zookeeper"),
+        ("--system zookeeper", "join", "needs the hooks `members`, `add_member`, `remove_member`"),
         ("--skip-faults lost-tail", "lost-tail", "--skip-faults names it"),
         ("--skip-faults kill", "restart", "--skip-faults names kill"),
         ("--skip-faults partition", "forwarding-follower", "--skip-faults names partition"),
@@ -329,7 +329,7 @@ def test_scenarios_alone_are_repeated_only_until_a_given_time_limit() -> None:
     ("words", "reason"),
     [
         ("--faults new-leader --nodes 2", "new-leader needs 3 nodes"),
-        ("--faults join --system zookeeper", "join needs members"),
+        ("--faults join --system zookeeper", "join needs the hooks `members`"),
         ("--faults restart:power", "restart:power needs disks"),
         ("--faults follower/cut/rare/few/plain/leads", "needs a Spec class"),
         ("--faults follower/cut/commands/large/plain/leads", "needs the workload large"),

@@ -9,7 +9,7 @@ from typing import Any
 
 import click
 
-from capsize.api.run_config import config_from, hosts_in, system_and_options
+from capsize.api.run_config import config_from, hosts_in, run_config, system_and_options
 from capsize.cli import options
 from capsize.cli.progress import Progress
 from capsize.cluster.backends.backend import Backend
@@ -17,11 +17,17 @@ from capsize.cluster.backends.choose import backend_for, choose_backend, prepare
 from capsize.cluster.loading.find import make
 from capsize.config import RunConfig, Ssh, check_backend_options, parse_options, words_of
 from capsize.doctor.check_result import CheckResult
+from capsize.doctor.coverage import Coverage
 from capsize.doctor.examination import NAMES, Examination, examine
 from capsize.doctor.gains import WITH_STATUS
-from capsize.errors import UsageError, no_such
+from capsize.errors import Refused, UsageError, no_such
+from capsize.history.suite_record import Result, ResultRow
+from capsize.report.untested import untested_lines
+from capsize.run.listing import Listing
 from capsize.test.plan.missing_hooks import is_users_own, quoted
 from capsize.test.plan.planner import prepare_system
+from capsize.test.plan.setup import Traits
+from capsize.test.plan.why_not import why_not
 from capsize.text.formatting import count as counted_as
 from capsize.text.formatting import terminal_line
 from capsize.workloads import WORKLOADS, Workload
@@ -130,18 +136,22 @@ def doctor(
     argv = ["capsize", "doctor", *named, "--nodes", str(count), *shared]
     argv += ["--only", ",".join(only)] if only else []
     gains = examination.gains if is_users_own(system) else []
+    untested: list[str] = []
+    if examination.coverage is not None:
+        named_for_run = {"workload": workload, "nodes": nodes, **given, "backend": prepared.name, "seed": 0}
+        untested = _untested(run_config(**more | named_for_run), prepared, examination.coverage)
     if as_json:
         findings = [
             {"check": each.check, "verdict": each.verdict, "says": "\n".join((each.message, *each.lines))}
             for each in examination.results
         ]
-        coverage = [] if examination.coverage is None else examination.coverage.lines()
+        coverage = [] if examination.coverage is None else [*examination.coverage.lines(), *untested]
         answer = {"healthy": examination.healthy, "findings": findings, "coverage": coverage}
         answer["unchecked"] = [result.check for result in examination.unchecked]
         print(json.dumps({"version": 1, "command": "doctor", **answer, "gains": gains}))
         return 0 if examination.healthy else NEEDS_WORK
     print(_headline(examination, system, why))
-    for line in _details(examination, gains, verbose=verbose):
+    for line in _details(examination, untested, gains, verbose=verbose):
         print(f"  {terminal_line(line)}")
     if examination.healthy and not only:
         run = ["capsize", "run", *(["--system"] if program is None else []), *named, *shared]
@@ -158,6 +168,22 @@ def _workload_factory(name: str | None) -> Callable[[], Workload] | None:
     return lambda: loading.make(name, 0, 1)
 
 
+def _untested(config: RunConfig, backend: Backend, coverage: Coverage) -> list[str]:
+    """Return the lines about the tests that a default run will skip, as far as that is known before the run."""
+    listing, rows = Listing(config, backend), list[ResultRow]()
+    traits = Traits(hooks=frozenset(coverage.hooks), has_groups=coverage.has_groups)
+    try:
+        for test in listing.tests():
+            reason = test.obstacle
+            if reason is None and test.scenario is not None:
+                reason = why_not(test.scenario, listing.facts(test.config).knowing(traits))
+            if reason:
+                rows.append(ResultRow(test.name, Result.SKIPPED, reason))
+    except Refused as refusal:
+        return [f"skipped   all tests of a default run: {refusal}"]
+    return [line.removeprefix("  ") for line in untested_lines(rows, label_width=12)]
+
+
 def _headline(examination: Examination, system: str, backend: str) -> str:
     problems = sum(result.verdict == "bad" for result in examination.results)
     checks = counted_as(len({result.check for result in examination.results if result.verdict != "skipped"}), "check")
@@ -167,7 +193,7 @@ def _headline(examination: Examination, system: str, backend: str) -> str:
     return f"NEEDS WORK  {system} · {counted_as(problems, 'problem')} in {checks} · {backend}"
 
 
-def _details(examination: Examination, gains: Sequence[str], *, verbose: bool) -> list[str]:
+def _details(examination: Examination, untested: Sequence[str], gains: Sequence[str], *, verbose: bool) -> list[str]:
     """Return the problems, the notes, what can be tested, and what the adapter could add."""
     lines: list[str] = []
     for result in examination.results:
@@ -179,6 +205,7 @@ def _details(examination: Examination, gains: Sequence[str], *, verbose: bool) -
             lines += [f"note      {result.check}: {result.message}", *(f"  {line}" for line in result.lines)]
     if examination.coverage is not None:
         lines += examination.coverage.lines() if verbose else [examination.coverage.summary()]
+        lines += untested
         if gains:
             lines += _advice(gains, has_status="status" in examination.coverage.hooks, verbose=verbose)
     return lines
@@ -191,5 +218,5 @@ def _advice(gains: Sequence[str], *, has_status: bool, verbose: bool) -> list[st
     if verbose:
         return lines + [f"optional  {gain}" for gain in (gains[1:] if asks_for_status else gains)]
     if has_status:
-        lines.append("hooks     most tests need only `status`; --verbose says what each further hook adds")
+        lines.append("hooks     --verbose says what each further hook adds")
     return lines

@@ -18,7 +18,7 @@ from capsize.test.plan import time_faults
 from capsize.test.plan.defaults import explain_no_outage
 from capsize.test.plan.facts import Facts
 from capsize.test.plan.fairness import explain_unlisted, explain_unwanted
-from capsize.test.plan.missing_hooks import is_users_own
+from capsize.test.plan.missing_hooks import can_add, quoted
 from capsize.test.plan.recipe import aim_schedule
 from capsize.test.plan.scenarios import explain_wrong_workload, scenario_step
 from capsize.test.plan.upgrade import explain_upgrade
@@ -42,7 +42,7 @@ def _reasons(kind: type[Fault], facts: Facts, *, is_named: bool) -> Iterator[str
             yield explain_unwanted(kind, config, system)
             yield from (explain_unlisted(name, system) for name in kind.faults)
             if kind.promises and not any(getattr(system, promise) for promise in kind.promises):
-                yield f"the adapter promises neither {' nor '.join(kind.promises)}"
+                yield f"needs the promise {' or '.join(f'`{name}`' for name in kind.promises)} in the adapter"
         return
     if not is_named:
         yield explain_unwanted(kind, config, system)
@@ -100,20 +100,17 @@ def _obstacles(step: Step, facts: Facts, *, is_named: bool) -> Iterator[str]:
 
 
 def _explain_hooks(step: Step, facts: Facts) -> str:
-    name, when, target = facts.config.system, step.when, step.fault.target
+    system, when, target = facts.system, step.when, step.fault.target
     targets = [target, when.node] if isinstance(when, Failpoint) else [target]
-    if "status" not in facts.hooks and any(map(asks_for_status, targets)):
-        why = why_without(facts.system, ["status"]) or f"the adapter of {name} has no status()"
-        return f"hits the leader, but {why}"
-    lacking = step.fault.hooks.union(*(trigger.needed_hooks for trigger in step.triggers)) - facts.hooks
-    if not (missing := [hook for hook in OPTIONAL if hook in lacking]):
+    needed = step.fault.hooks.union(*(trigger.needed_hooks for trigger in step.triggers))
+    if any(map(asks_for_status, targets)):
+        needed |= {"status"}
+    if not (missing := [hook for hook in OPTIONAL if hook in needed - facts.hooks]):
         return ""
-    why = why_without(facts.system, missing)
-    page = "systems" if why and not is_users_own(name) else "hooks"
-    return (
-        f"needs {', '.join(missing)}, which the adapter of {name} does not have"
-        f"{f': {why}' if why else ''} (docs/reference/{page}.md)"
-    )
+    need = f"needs the {'hook' if len(missing) == 1 else 'hooks'} {quoted(missing)}"
+    if why := why_without(system, (hook for hook in missing if not can_add(system, hook))):
+        return f"{need}, but {why}"
+    return f"{need} (docs/reference/hooks.md)"
 
 
 def _explain_backend(step: Step, facts: Facts, *, is_named: bool) -> str:

@@ -1,8 +1,11 @@
 """What `capsize doctor` prints, for a given examination."""
 
+import re
+
 import pytest
 
 from capsize.cli import invoke
+from capsize.cluster.systems.raft import ReferenceRaft
 from capsize.doctor.check_result import bad, good, note, skipped
 from capsize.doctor.coverage import Coverage
 from capsize.doctor.examination import Examination
@@ -31,7 +34,8 @@ def test_a_healthy_adapter_gets_a_few_lines(examination, capfd):
     assert invoke(["doctor", "--system", "raft", "--backend", "local"]) == 0
     output = capfd.readouterr()
     assert [line.split()[:2] for line in output.err.splitlines()] == [["good", "answers"], ["note", "leader"]]
-    assert [line.split()[0] for line in output.out.splitlines()] == [*("HEALTHY", "note", "evidence", "hooks", "next")]
+    labels = dict.fromkeys(re.findall(r"^ {0,2}(\w+)", output.out, re.MULTILINE))
+    assert list(labels) == ["HEALTHY", "note", "evidence", "skipped", "hooks", "next"]
     assert "2 of 3 faults" in output.out
     assert "hook 0" not in output.out
 
@@ -41,8 +45,16 @@ def test_only_status_is_asked_for(examination, capfd, flags):
     examination.coverage = Coverage("L0 client histories only", [], ["kill"], {})
     examination.gains = ["`status`: 9 more faults", "`snapshot`: 2 more faults"]
     assert invoke(["doctor", "raft", "--backend", "local", *flags]) == 0
-    advice = [line.split()[:2] for line in capfd.readouterr().out.splitlines() if "`" in line]
+    advice = [line.split()[:2] for line in capfd.readouterr().out.splitlines() if "`:" in line]
     assert advice == [["add", "`status`:"], *([["optional", "`snapshot`:"]] if flags else [])]
+
+
+def test_the_tests_that_a_run_will_skip_are_grouped_by_their_hook(examination, capfd):
+    hooks = ReferenceRaft().capabilities() - {"transfer_leadership"}
+    examination.coverage = Coverage("L3 event traces", sorted(hooks), ["kill"], {})
+    assert invoke(["doctor", "raft", "--backend", "local"]) == 0
+    (line,) = re.findall(r"skipped .*`transfer_leadership`.*", capfd.readouterr().out)
+    assert re.match(r"skipped   \d+ tests? needs? the hook `transfer_leadership`", line)
 
 
 def test_verbose_lists_every_check_fault_and_addition(examination, capfd):

@@ -478,7 +478,9 @@ def test_without_a_leader_in_the_messages_a_partition_hits_any_node_and_a_named_
     steps = when_ready(plan_of(system, "partition")).schedule.steps
     assert {step.fault.target for step in steps} == {"one", "all"}
     assert not any(step.until for step in steps)
-    with pytest.raises(Refused, match="isolate-leader hits the leader, but no message of the program shows a leader"):
+    with pytest.raises(
+        Refused, match="isolate-leader needs the hook `status`, but no message of the program shows a leader"
+    ):
         when_ready(plan_of(system, "isolate-leader"))
 
 
