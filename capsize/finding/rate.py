@@ -8,6 +8,8 @@ LUCK = 0.05
 """The accepted chance that a claim rests on luck."""
 BISECTIONS = 40
 MAX_TRIES = 100_000
+MIN_FAILURES = 4
+"""A rate needs this many failures to be of use. After 4 of 4, five clean runs confirm a fix; after 1 of 1, 59 do."""
 ENOUGH_FAILURES = 8
 """With this many failures, the lower bound is at least half of the measured rate. More would gain little."""
 

@@ -14,9 +14,11 @@ from capsize.finding.confirmation import Replay, weigh
 from capsize.finding.file import Finding
 from capsize.finding.fresh_seeds import GROUP_SIZE, run_fresh_seeds
 from capsize.finding.outcome import Outcome, observe, observe_trial
+from capsize.finding.rate import MIN_FAILURES
 from capsize.finding.replay_memory import ReplayMemory
 from capsize.finding.reproducer import RealReproducer, SimulatedReproducer
 from capsize.finding.sources import schedule_of
+from capsize.finding.text import cost_sentence
 from capsize.finding.time_limit import time_limit
 from capsize.history import store
 from capsize.history.cluster.crash_points import KnownPoints
@@ -79,6 +81,9 @@ def replay_finding(
     finding = with_changes(finding, system, options or {}, backend)
     if finding.clean_runs_needed is None:
         log(warning("this finding cannot confirm a fix; first run `capsize shrink` on the program with the bug"))
+    elif not finding.exact and finding.tally.came_back < MIN_FAILURES:
+        advice = "`capsize shrink` on the program with the bug lowers that"
+        log(warning(f"the bug was measured in only {finding.tally} runs, so {cost_sentence(finding)}; {advice}"))
     with (
         finding.in_directory(),
         finding.reproducer.open_workers(workers, log) as pool,

@@ -13,6 +13,11 @@ CLEAN_UP_S = 5.0
 POLL_S = 0.2
 
 
+def usable_s(seconds: float) -> float:
+    """Return how long runs may last under a limit of these seconds."""
+    return max(seconds - CLEAN_UP_S, 0.9 * seconds)
+
+
 @contextmanager
 def time_limit(seconds: float, workers: Workers) -> Generator[Interruption]:
     """Yield an interruption that a signal or the end of the time sets. Both also end the runs that are under way."""
@@ -21,7 +26,7 @@ def time_limit(seconds: float, workers: Workers) -> Generator[Interruption]:
         interruption.gentle = True
 
         def end_runs() -> None:
-            if left.wait(min(threading.TIMEOUT_MAX, max(seconds - CLEAN_UP_S, 0.9 * seconds))):
+            if left.wait(min(threading.TIMEOUT_MAX, usable_s(seconds))):
                 return
             interruption.end(TIME_LIMIT)
             workers.end(TIME_LIMIT)

@@ -180,7 +180,9 @@ def _notes(session: Shrinking, original: Finding) -> Iterator[str]:
         workload = before.config.workload
         if now.config.workload != workload:
             yield f"the run had the workload {workload}; check in the report that this is the same bug"
-    if session.ended_by is not None:
+    if session.needs_s and not session.kept_earlier and tally_of(session.tries).came_back:
+        yield f"the rate needs more tries; keep the bug in, and run the command again with --for {session.needs_s}s"
+    elif session.ended_by is not None:
         yield f"ended by {session.ended_by}; run the same command again to improve the finding and its rate"
     if session.finding.clean_runs_needed is None:
         needed = "measured its rate" if tally_of(session.tries).came_back else "reproduced it"

@@ -1,5 +1,6 @@
 """Plays the tries of a search on real nodes, and adds them up to a finding. `shrink` and hunts share it."""
 
+import math
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -13,6 +14,8 @@ from capsize.finding.shrink.other_workloads import other_workloads
 from capsize.finding.shrink.search import Search
 from capsize.finding.shrink.tries import PlannedTry, Purpose, Try, TryLog
 from capsize.finding.sources import schedule_of
+from capsize.history import store
+from capsize.history.cluster.stored_timeline import read_timeline
 from capsize.history.suite_record import Result
 from capsize.report.stored_run import StoredRun
 from capsize.run.loop import Job
@@ -57,6 +60,16 @@ class RealSearch:
         first = Try(stored, Purpose.SEARCH, observe(anomaly, result, stored.schedule))
         workloads = () if "workload" in keeps else other_workloads(reproducer.config, first.outcome.witness)
         self.search = Search(original, first, log, accept=accept, workloads=workloads)
+        phases = read_timeline(run / store.HISTORY).phases.values()
+        self._first_s = max((line.time_ns for line in phases), default=0) / 1e9
+
+    def missing_s(self, workers: int) -> float:
+        """Return about how long a session needs until the rate is of use to `replay`; 0 if it is.
+
+        Until a try has failed, the length of the original test stands in. A session's first try measures nothing.
+        """
+        missing = self.search.missing_failures
+        return missing and (math.ceil(missing / workers) + 1) * (self.search.failure_s or self._first_s)
 
     def next_job(self, left_s: float, total_s: float, running: Sequence[TryJob] = ()) -> TryJob | None:
         """Return the next try; None if the search is over, or must wait for the `running` ones."""

@@ -15,7 +15,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from capsize.finding.outcome import Outcome, are_related
-from capsize.finding.rate import ENOUGH_FAILURES, Tally
+from capsize.finding.rate import ENOUGH_FAILURES, MIN_FAILURES, Tally
 from capsize.finding.shrink.standing import RELIABLE, Standing, simplest_of_the_fastest
 from capsize.finding.shrink.strategies import Strategies
 from capsize.finding.shrink.suspects import MAX_KINDS
@@ -59,6 +59,7 @@ class Search:
         self.original, self.first, self.log = original, first, log
         self._min_share = 0.0 if accept is None else accept.came_back / accept.tries
         self._fresh_tries = FRESH_TRIES if accept is None else accept.tries
+        self._min_failures = MIN_FAILURES if accept is None else min(MIN_FAILURES, accept.came_back)
         self._is_checked = not any(each.outcome.fingerprint for each in log.tries)
         self._max_fresh_tries = MAX_FRESH_TRIES if accept is None else accept.tries
         self._max_search_tries = len(self._searched()) + MAX_SEARCH_TRIES
@@ -104,7 +105,8 @@ class Search:
             self._winner = self.best  # short sessions would otherwise begin one measurement each, and finish none
         if self._winner is None:
             reserve_s = self._reserve_s(total_s, len(running) + 1)
-            if left_s > reserve_s and (candidate := self._next_candidate(running)) is not None:
+            candidate = self._next_candidate(running) if left_s > reserve_s else None
+            if candidate is not None and self._leaves_time(candidate, left_s, len(running) + 1):
                 return PlannedTry(candidate, Purpose.SEARCH)
             if running:
                 return None
@@ -112,6 +114,23 @@ class Search:
             if left_s < reserve_s / 2 and self.rate_of(self.best).came_back:  # too late for a new winner
                 self._winner = self.best
         return self._next_measurement(self._winner, running) if left_s > 0 else None
+
+    @property
+    def missing_failures(self) -> int:
+        """How many more fresh tries must fail before `replay` can confirm a fix in reasonable time."""
+        return max(0, self._min_failures - self.rate_of(self.best).came_back)
+
+    @property
+    def failure_s(self) -> float | None:
+        """The wall time that the best candidate takes for one failure; None if it has not failed yet."""
+        standing = Standing(self.best, self.log.of(self.best))
+        return 60 / standing.per_minute if standing.failures else None
+
+    def _leaves_time(self, candidate: Candidate, left_s: float, workers: int) -> bool:
+        """Return whether the missing failures still fit after a clean try of this candidate."""
+        if (failure_s := self.failure_s) is None or not self.missing_failures:
+            return True
+        return left_s - candidate.time_limit_s > (self.missing_failures / workers + 1) * failure_s
 
     def _reserve_s(self, total_s: float, workers: int) -> float:
         """Return the time that the search leaves for measuring."""

@@ -1,6 +1,7 @@
 """`capsize shrink`: runs the search for one stored run, and keeps the best finding on disk."""
 
 import contextlib
+import math
 import shutil
 import time
 from collections.abc import Callable, Sequence
@@ -16,9 +17,9 @@ from capsize.finding.shrink import tries
 from capsize.finding.shrink.destination import Destination
 from capsize.finding.shrink.real_search import RealSearch, TryJob
 from capsize.finding.shrink.simulated_search import SimulatedSearch
-from capsize.finding.shrink.tries import Try, TryLog
+from capsize.finding.shrink.tries import Purpose, Try, TryLog
 from capsize.finding.sources import finding_of_run
-from capsize.finding.time_limit import time_limit
+from capsize.finding.time_limit import time_limit, usable_s
 from capsize.history import store
 from capsize.history.suite_record import Result
 from capsize.run.loop import play
@@ -35,6 +36,8 @@ from capsize.version import __version__
 TRIES = "tries"
 """The folder of the store for the tries. It is a store of its own, so `store/latest` stays the run that is shrunk."""
 RUNS = "runs"
+SPARE_TIME = 1.5
+"""The factor on the time that a user is told to give: tries differ in their length."""
 
 
 @dataclass(slots=True)
@@ -57,6 +60,8 @@ class Shrinking:
     """The signal or the limit that ended the search early."""
     has_reproduced: bool = False
     """Whether the program that is tested now has shown the anomaly in a fresh try, or in the simulated trial."""
+    needs_s: int = 0
+    """The --for with which a further session measures enough for `replay`; 0 if the tries so far have."""
 
     def __post_init__(self) -> None:
         self.evidence = self.run
@@ -86,16 +91,19 @@ class Shrinking:
         if log.tries:
             self.log(f"continue  after {count(len(log.tries), 'earlier try', 'earlier tries')}")
         real = RealSearch(self.finding, self.run, PlayTest(self._runs), RUNS, log, accept=accept)
-        self.save(real)
+        self.save(real, workers)
         with time_limit(seconds, workers) as interruption:
-            play(_Tries(self, real, seconds, time.monotonic() + seconds, interruption), workers, interruption)
+            supply = _Tries(self, real, workers, seconds, time.monotonic() + usable_s(seconds), interruption)
+            supply.warn_if_too_short()
+            play(supply, workers, interruption)
         self.ended_by = interruption.by or None
 
-    def save(self, real: RealSearch) -> None:
+    def save(self, real: RealSearch, workers: Workers) -> None:
         """Take the best result of the tries so far."""
         concluded, failure = real.conclusion()
         self.finding, self.has_reproduced = self.out.offer(concluded), concluded.tally.came_back > 0
         self.tries = real.search.log.tries
+        self.needs_s = 10 * math.ceil(SPARE_TIME * real.missing_s(workers.size) / 10)
         folder = self._runs / RUNS / failure.outcome.run
         self.evidence = folder if folder.is_dir() else self.run
 
@@ -127,15 +135,24 @@ class Shrinking:
             testbed.keep(trial, self.evidence, testbed.command(trial, self.evidence))
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class _Tries:
     """The supply of tries on real nodes, for this many seconds."""
 
     session: Shrinking
     real: RealSearch
+    workers: Workers
     seconds: float
     end_s: float
     interruption: Interruption
+    has_warned: bool = False
+
+    def warn_if_too_short(self) -> None:
+        """Say once, as soon as it is known, that the time will not give a rate that is of use."""
+        if not self.has_warned and self.real.missing_s(self.workers.size) > self.end_s - time.monotonic() > 0:
+            self.has_warned = True
+            advice = f"give it --for {self.session.needs_s}s, now or when it has ended"
+            self.session.log(warning(f"the time is too short to measure how often the bug shows; {advice}"))
 
     def next_job(self, running: Sequence[TryJob]) -> TryJob | None:
         return self.real.next_job(self.end_s - time.monotonic(), self.seconds, running)
@@ -152,7 +169,9 @@ class _Tries:
         minutes, seconds = divmod(max(0, round(self.end_s - time.monotonic())), 60)
         session.log(f"{planned.purpose:<9} {minutes}:{seconds:02} left · {planned.candidate}: {outcome}")
         session.keep_or_remove(outcome)
-        session.save(self.real)
+        session.save(self.real, self.workers)
+        if planned.purpose is Purpose.SEARCH and outcome.came_back:
+            self.warn_if_too_short()
 
     def tick(self, running: Sequence[TryJob]) -> None:
         pass
