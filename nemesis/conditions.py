@@ -80,6 +80,24 @@ def can_affect(condition: Condition, scenario: type[Scenario]) -> bool:
         return True
     if condition.kind == "who":
         return scenario.about in ("follower", "leader")
-    if condition.kind in ("down", "return"):
-        return "kill" in scenario.faults
+    if condition.kind == "down":
+        return _kills(scenario) or (condition.name == "hung" and _removes_voter(scenario))
+    if condition.kind == "return":
+        is_about_all = scenario.about == "all" and condition.name == "at-once"  # no node is left that could send
+        is_down = _kills(scenario) or "crash-point" in scenario.faults or scenario.faults == ("power-loss",)
+        return is_down and not is_about_all
     return True
+
+
+def _kills(scenario: type[Scenario]) -> bool:
+    """Return whether a scenario kills a node by itself, rather than at a crash point or after a failed operation."""
+    if (parts := scenario.parts) is not None:
+        return parts.away == "killed" or parts.meanwhile == "election" or parts.then == "votes"
+    return "kill" in scenario.faults and {"crash-point", "fail-operation", "full-disk"}.isdisjoint(scenario.faults)
+
+
+def _removes_voter(scenario: type[Scenario]) -> bool:
+    """Return whether a scenario removes a voter, and waits for that, while no other fault is active."""
+    if (parts := scenario.parts) is not None:
+        return parts.who == "joined" or parts.away == "removed"
+    return scenario.word == "members:leader-leaves"  # the others of this kind kill a node, too

@@ -18,6 +18,8 @@ from capsize.test.phases.ending import Ending
 from capsize.test.plan.planner import ClusterFactory, create_cluster, plan_test
 from capsize.test.plan.setup import Setup
 from capsize.test.running import RunningTest
+from capsize.test.scenarios.conditions.outages import ConditionedNemesis
+from capsize.test.scenarios.conditions.setting import set_up
 from capsize.test.scenarios.session import Session
 from capsize.workloads import Workload
 
@@ -76,6 +78,9 @@ class ClusterUnderTest(Session):
         """Start the cluster and the recording. If that fails, remove everything and raise CapsizeError."""
         self.session.open(open_place)
         self.connect()
+        set_up(self)
+        self.nemesis.close()
+        self.nemesis = ConditionedNemesis(self)
         self.history = LiveHistory(self.session.recorder.path, self.session.plan.workload)
 
     def finish(self) -> Verdict:

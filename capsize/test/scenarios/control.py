@@ -1,5 +1,6 @@
 """The basic operations of a session: finding the leader, waiting, sending requests and cutting links."""
 
+import statistics
 from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping
 from concurrent.futures import Future
 from contextlib import AbstractContextManager
@@ -213,6 +214,11 @@ class ClusterControl:
             self.elections_s.append(self.waiter.now_s() - began_s)
         self._leader = self.node(name)
         return self._leader
+
+    def usual_election_s(self) -> float:
+        """Return how long the elections have taken that the session knows of; without any, an estimate."""
+        declared_s = self.test.plan.system.election_s or 1.0
+        return min(declared_s, statistics.median(self.elections_s or [declared_s / 2]))
 
     def _elections_limit_s(self) -> float:
         """Return how long an election is worth waiting for under the present faults."""

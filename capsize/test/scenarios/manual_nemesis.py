@@ -162,7 +162,10 @@ class ManualNemesis:
         With `at`, return immediately: the fault is injected later, when the node reaches that point.
         """
         __tracebackhide__ = True
-        step = self._step(fault, on, at, fields)
+        return self._inject(self._step(fault, on, at, fields))
+
+    def _inject(self, step: Step) -> InjectedFault:
+        __tracebackhide__ = True
         self._refuse(step)
         self._test.nemesis.clock.wait_while_held(self._waiter)
         injected = self._begin(step, waits_for_faults=False)

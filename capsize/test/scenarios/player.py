@@ -17,6 +17,7 @@ from capsize.test.plan.scenarios import SUBJECTS
 from capsize.test.plan.setup import Traits
 from capsize.test.running import RunningTest
 from capsize.test.scenarios.builtin import function_of
+from capsize.test.scenarios.conditions.setting import has_setting, set_up
 from capsize.test.scenarios.control import LeftBehind
 from capsize.test.scenarios.manual_nemesis import NotLanded
 from capsize.test.scenarios.recording import NoSnapshot, Recording, WorthAnotherTry
@@ -95,6 +96,7 @@ class ScenarioPlayer:
             self._waiter.detached().join([self._thread], END_S, "the end of a scenario")
 
     def _play_all(self, seconds: float, has_anomaly: Callable[[], bool]) -> None:
+        self._set_up()
         steps, until_s = self._steps, self._waiter.now_s() + seconds
         required = [number for number, step in steps if not step.optional and self._test.config.schedule]
         for index, (number, step) in enumerate(steps):
@@ -113,6 +115,7 @@ class ScenarioPlayer:
                 continue
             kind = type(step.fault)
             self._session.rng = stream(self._test.plan.schedule.seed, "scenario", step.kind, step.nth)
+            self._session.is_repeated = step.nth > 0
             self._choose_subject(step)
             self._play(
                 recording,
@@ -124,6 +127,18 @@ class ScenarioPlayer:
             )
             if index + 1 < len(steps) and has_anomaly():
                 self._waiter.cancel()
+
+    def _set_up(self) -> None:
+        """Apply the conditions that change the cluster before the first scenario."""
+        if not self._steps or not has_setting(self._session):
+            return
+        kinds = [type(step.fault) for _, step in self._steps if isinstance(step.fault, Scenario)]
+        number, session = self._steps[0][0], self._session
+        self._await_recovery(number)
+        if self.problem is None:
+            playing = session.playing(None, number, self._waiter)
+            with self._waiter.measure("the conditions"), contextlib.suppress(NotLanded, StoreError), playing:
+                set_up(session, *kinds)
 
     def _await_recovery(self, number: int) -> None:
         """Wait for all voters before a scenario begins: a node that stays behind is no result of that scenario."""

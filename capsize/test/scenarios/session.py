@@ -4,7 +4,6 @@ docs/reference/scenarios.md lists its public methods. The built-in scenarios use
 """
 
 import contextlib
-import statistics
 from collections.abc import Callable, Generator, Iterator, Sequence
 from concurrent.futures import Future
 from contextlib import ExitStack
@@ -36,6 +35,8 @@ from capsize.test.scenarios import crash_points, races
 from capsize.test.scenarios.blocks import block, calling_line
 from capsize.test.scenarios.calls_beside import CallsBeside
 from capsize.test.scenarios.compaction import Compaction
+from capsize.test.scenarios.conditions import who
+from capsize.test.scenarios.conditions.outages import ConditionedNemesis
 from capsize.test.scenarios.control import ClusterControl, Nodes
 from capsize.test.scenarios.crash_points import ArmedFault
 from capsize.test.scenarios.lagging import Lagging
@@ -75,6 +76,8 @@ class Session(ClusterControl):
         self.subject: Node | None = None
         """The node that the scenario is about, if its step names one."""
         self.has_used_subject = False
+        self.is_repeated = False
+        """Whether the test has played this scenario before."""
         self.tries = 1
         """Which try of the scenario this is."""
         self.share: tuple[int, int] = (0, 1)
@@ -87,6 +90,7 @@ class Session(ClusterControl):
         self._known_points: list[str] = []
         self._hit_points: list[str] = []
         self._clients = 0
+        self._cast_subject: Node | None = None
 
     def connect(self) -> None:
         super().connect()
@@ -125,7 +129,10 @@ class Session(ClusterControl):
         self._scenario, self._within, self.waiter, self._kind = scenario, number, waiter, kind
         self._lacking, self._known_points, self._hit_points = [], [], []
         self.is_brief = kind is not None and not kind.is_varied
-        self.nemesis = ManualNemesis(self.test, number, waiter, record, None if kind is None else self._why_forbidden)
+        if kind is None:  # no condition applies to what capsize does before and after the scenarios
+            self.nemesis = ManualNemesis(self.test, number, waiter, record)
+        else:
+            self.nemesis = ConditionedNemesis(self, number, waiter, record, self._why_forbidden)
         self.sender = replace(self.sender, waiter=waiter)
         if scenario is not None:
             scenario.seen = {}
@@ -178,6 +185,9 @@ class Session(ClusterControl):
         """
         __tracebackhide__ = True
         self.has_used_subject = True
+        if len(cast := self._cast()) > 1:  # its neighbour leads, so the node at the other end has a role, too
+            with contextlib.suppress(NotLanded, Refused):
+                self.lead(cast[1])
         if not (followers := self.others(self.leader())):
             return self.leader()
         followers = [node for node in followers if node not in self.leadership.never_stand] or followers
@@ -187,6 +197,16 @@ class Session(ClusterControl):
         node = self.subject or self.rng.choice(serving or followers)
         self.caught_up(node)
         return node
+
+    def _cast(self) -> list[Node]:
+        """Let the condition `who` choose the subject, unless the step has. Return the voters in its order, or none."""
+        if not isinstance(self.nemesis, ConditionedNemesis) or self.subject not in (None, self._cast_subject):
+            return []
+        cast = who.in_order(self, self.leadership.never_stand)
+        self.subject = self._cast_subject = next(iter(cast), None)
+        if cast and (name := self.test.conditions.of_kind("who")):
+            self.test.conditions.applied(name)
+        return [] if self.nemesis.active else cast
 
     def followers(self) -> tuple[Node, ...]:
         """Return all nodes but the current leader."""
@@ -198,6 +218,7 @@ class Session(ClusterControl):
         """Return the leader, after all voters have caught up. If the step has a target, make that the leader first."""
         __tracebackhide__ = True
         self.has_used_subject = True
+        self._cast()
         if self.subject is not None:
             self.lead(self.subject)
         self.caught_up()
@@ -231,8 +252,7 @@ class Session(ClusterControl):
             with self.cut(old := self.leader()):
                 self.leader(without=old)
             self.caught_up()
-        declared_s = self.test.plan.system.election_s or 1.0
-        return min(declared_s, statistics.median(self.elections_s or [declared_s / 2]))
+        return self.usual_election_s()
 
     # -- snapshots ---------------------------------------------------------------------------------------------------
     def snapshot(self, node: Nodes, *, verify: bool = True) -> list[str]:
@@ -362,7 +382,12 @@ class Session(ClusterControl):
         """Remove members until `add_member`, or the end of the scenario. With `wipe`, also delete their data."""
         __tracebackhide__ = True
         for node in self.nodes_of(nodes):
-            self._members.remove(node, wipe=wipe)
+            with ExitStack() as outage:
+                nemesis = self.nemesis
+                hangs = isinstance(nemesis, ConditionedNemesis) and outage.enter_context(nemesis.while_removing(node))
+                self._members.remove(node, wipe=wipe)
+                if hangs:  # the others must go on while it still hangs
+                    self.fill_log(1)
 
     def add_member(self, nodes: Nodes, *, learner: bool = False) -> None:
         """Let removed nodes or learners vote again. With `learner`, they join with an empty disk and get no vote."""
@@ -475,6 +500,10 @@ class Session(ClusterControl):
             scenario.targets = list(dict.fromkeys([*scenario.targets, *names]))
             scenario.seen = {"node": next(iter(names), None), "event": event, **evidence, **self._evidence()}
             scenario.write("inject", detail=scenario.seen)
+
+    def up_to(self, least: int, most: int) -> int:
+        """Return `most`, the hard end of a range. If the test repeats the scenario, any number of the range."""
+        return self.rng.randint(least, most) if self.is_repeated else most
 
     def eased(self, delay_ms: float) -> float:
         """Return the delay of a fault; in a second try half of it, and the scenario then cannot pass."""

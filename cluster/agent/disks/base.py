@@ -78,6 +78,11 @@ class Disk:
         """
         raise RequestError(NO_DISK)
 
+    @request("disk", repeatable=True)
+    def set_fsync_delay(self, delay_ms: float) -> None:
+        """Let every fsync take this much longer, also after `thaw` and a loss of power; needs FUSE."""
+        raise RequestError(NO_DISK)
+
     @request()
     def arm(self, fault: int, patterns: list[str], points: dict[str, bool], nth: int = 1) -> None:
         """Stand still when the server reaches one of some crash points for the `nth` time, also after a restart.

@@ -75,7 +75,7 @@ class FuseDisk(Disk):
         """Sync the whole disk, after a freeze has ended; return an error number, or 0."""
         try:
             if delay_s := self.file_system.fsync_delay_s():
-                wait_until(lambda: not self.slowed, delay_s, 0.01)
+                wait_until(lambda: self.file_system.fsync_delay_s() < delay_s, delay_s, 0.01)
             of_mapped = self.sync_mapped_files([*callers, *self.system.members()])
             while (problem := self.file_system.sync()) is None:
                 time.sleep(0.01)
@@ -136,6 +136,9 @@ class FuseDisk(Disk):
     def slow(self, stall_ms: float, run_ms: float, operations: str = "") -> None:
         self.file_system.slow(stall_ms, run_ms, operations)
         self.slowed = True
+
+    def set_fsync_delay(self, delay_ms: float) -> None:
+        self.file_system.set_fsync_delay(delay_ms)
 
     def arm(self, fault: int, patterns: list[str], points: dict[str, bool], nth: int = 1) -> None:
         self.armed.add(fault)
