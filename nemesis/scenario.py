@@ -47,6 +47,8 @@ class Scenario(Momentary):
     """The number of tests among which its crash points are split; see `Session.share`."""
     plays: ClassVar[int] = 1
     """How often a run plays it, each time with another seed: more than once if it depends on a race."""
+    waits_s: ClassVar[float] = 0.0
+    """How long it only waits, on any server. A run starts such a test early."""
     workload: ClassVar[str | None] = None
     """The workload in which it shows most, such as "large". A run chooses that one if the server has it."""
     about: ClassVar[str] = "follower"
@@ -477,6 +479,7 @@ SCENARIOS: Mapping[str, type[Scenario]] = dict(
             "partition",
             "kill",
             snapshots=False,
+            waits_s=35.0,
             workload="append",
         ),
         _generated("leader/stuck-disk/commands/few/plain/votes"),

@@ -48,7 +48,8 @@ def test_a_test_is_skipped_if_the_server_does_not_take_its_workload(tmp_path, ca
 
 @pytest.mark.slow
 @pytest.mark.realtime
-def test_a_test_that_only_prefers_a_workload_is_played_with_the_usual_one(tmp_path, capsys):
+def test_a_test_that_only_prefers_a_workload_is_played_with_the_usual_one(tmp_path, capsys, monkeypatch):
+    monkeypatch.setattr("capsize.test.scenarios.builtin.restarts.ALONE_S", (5, 5))
     pebble = Path(__file__).parents[2] / "examples" / "pebble" / "pebble.toml"
     invoke(["run", "--system", str(pebble), "--backend", "local", "-k", "restart:alone", "--store", str(tmp_path)])
     assert "passed  restart:alone" in "".join(capsys.readouterr())

@@ -211,6 +211,17 @@ def test_slow_disks_are_no_fault_and_leave_the_disks_free_for_one(tmp_path, monk
     assert not any(name.startswith("slow-disk") for name, *_ in played.faults)
 
 
+@pytest.mark.slow
+@pytest.mark.realtime
+def test_a_scenario_plays_the_hard_end_of_a_range(tmp_path):
+    body = """
+        session.objects(2).fill().examine()
+        session.reached(None, "drew", number=session.up_to(1, 1_000_000))
+    """
+    (scenario,) = Played(tmp_path, body, "").recorded
+    assert scenario.detail("probe")["number"] == 1_000_000
+
+
 @pytest.mark.parametrize(
     ("scenario", "conditions"),
     [

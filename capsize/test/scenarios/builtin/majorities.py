@@ -55,7 +55,7 @@ def stale_acknowledgements(session: Session) -> None:
     others = session.rng.sample(session.others(leader), len(session.voters()) - 1)
     size = (len(session.voters()) - 1) // 2 - 1
     earlier, later = [leader, *others[:size]], [leader, *others[size : 2 * size]]
-    session.start_clients(leader, tail := session.rng.randint(12, 16))
+    session.start_clients(leader, tail := session.up_to(12, 16))
     before = session.status(leader).last_index
     follower, is_late = earlier[1], session.tries == 1 and session.can("one-way") and session.can("transfer-leader")
     with contextlib.ExitStack() as held:

@@ -20,8 +20,8 @@ An election must fit into its timeout, and can need a dozen fsyncs: some stores 
 """
 SLOW_START_ELECTIONS = 8
 """A cluster that needs longer after its restart loses its elections to the slow disks."""
-ALONE_S = (5, 5, 12, 35)
-"""How long a node finds no leader. Servers often give up after 10 or 30 s, which not every run can afford."""
+ALONE_S = (5, 35)
+"""How long a node finds no leader. Servers often give up after 10 or 30 s."""
 SNAPSHOT_BEGINS = ("before create **", "before truncate **")
 """Patterns for the first file operation of a snapshot.
 
@@ -100,10 +100,10 @@ def restart_from_snapshot(session: Session) -> None:
 def start_without_leader(session: Session) -> None:
     """A node starts while it is cut off, and finds no leader for a while. The others go on without it."""
     objects, node = session.objects(3).fill(), session.follower()
-    alone_s = session.rng.choice(ALONE_S)
+    alone_s = session.up_to(*ALONE_S)
     with session.cut(node):
         session.restart(node)
-        objects.change(times=session.rng.randint(10, 20))
+        objects.change(times=session.up_to(10, 20))
         session.sleep(alone_s)
         session.until(objects[:1].change)  # if they refuse, the liveness check needs time to confirm that
         session.reached(node, f"started, and found no leader for {alone_s} s")

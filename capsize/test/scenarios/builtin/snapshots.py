@@ -19,7 +19,7 @@ def large_snapshot(session: Session) -> None:
     """A follower needs a snapshot of more than 5 MB."""
     node = session.follower()
     with session.cut(node):
-        objects, wanted = session.objects(BATCH, large=True), session.rng.randint(*LARGE_VALUES)
+        objects, wanted = session.objects(BATCH, large=True), session.up_to(*LARGE_VALUES)
         written = objects.add()
         for _ in range(2 * wanted // BATCH):  # a server that writes a large snapshot may miss some timeouts
             if written < wanted:

@@ -18,7 +18,7 @@ def lost_tail(session: Session) -> None:
 
     Nothing else is sent before that election: where queries go through the log, they would overwrite the whole tail.
     """
-    objects = session.objects(tail := session.rng.randint(TAIL, TAIL + 2)).fill()
+    objects = session.objects(tail := session.up_to(TAIL, TAIL + 2)).fill()
     node = session.subject_leader()
     session.start_clients(node, tail)
     with session.cut(node):

@@ -28,7 +28,8 @@ STATE_SYNC_S = 0.3
 def prepare_tail(stage: Stage) -> None:
     """Choose the objects for the last commands of a leader, and start their clients."""
     session = stage.session
-    count = len(stage.objects) if stage.is_tail_longer else session.rng.randint(*TAIL[stage.parts.size])
+    draw = session.up_to if stage.parts.size == "hundreds" else session.rng.randint  # a short tail is as hard
+    count = len(stage.objects) if stage.is_tail_longer else draw(*TAIL[stage.parts.size])
     stage.tail = stage.objects[:count] if count <= len(stage.objects) else session.objects(count)
     session.start_clients(stage.node, count)
 
