@@ -22,6 +22,7 @@ from typing import Any
 from own_server import Figures
 
 from capsize.config import RunConfig
+from capsize.nemesis.condition_tests import DEFAULT_TESTS
 from capsize.nemesis.rules import RULES, Caught
 from capsize.nemesis.scenario import SCENARIOS
 from capsize.raft.mutants import Mutant, catalogue
@@ -45,7 +46,7 @@ def make_run(figures: Figures, name: str) -> dict[str, Any]:
     config = replace(RUN, options={"mutant": name, "trace": "off"})
     if figures.python != sys.executable or (own := TEST_OF.get(name)) is None:
         return figures.make(config)
-    return figures.make(config, [[own], [test for test in (*SCENARIOS, RANDOM, AGED) if test != own]])
+    return figures.make(config, [[own], [test for test in (*SCENARIOS, *DEFAULT_TESTS, RANDOM, AGED) if test != own]])
 
 
 def main() -> int:

@@ -40,11 +40,11 @@ CONDITIONS: Mapping[str, Condition] = {
         Condition("past", "past", "on a cluster with a past", _WITH_RESTARTS),
         Condition("first", "who", "with the first node in the main role", EVERY_AREA),
         Condition("last", "who", "with the last node in the main role", EVERY_AREA),
-        Condition("stopped", "down", "if nodes are stopped cleanly", _WITH_RESTARTS, ("stop",)),
-        Condition("unpowered", "down", "if nodes lose their power", _WITH_RESTARTS, ("power-loss",)),
-        Condition("hung", "down", "if nodes hang", _WITH_RESTARTS, ("pause-process",)),
-        Condition("at-once", "return", "if nodes return at once, to the messages that have waited", _WITH_RESTARTS),
-        Condition("late", "return", "if nodes return late", _WITH_RESTARTS),
+        Condition("stopped", "down", "with clean stops", _WITH_RESTARTS, ("stop",)),
+        Condition("unpowered", "down", "with power losses", _WITH_RESTARTS, ("power-loss",)),
+        Condition("hung", "down", "with nodes that hang", _WITH_RESTARTS, ("pause-process",)),
+        Condition("at-once", "return", "with nodes that return at once, to waiting messages", _WITH_RESTARTS),
+        Condition("late", "return", "with nodes that return late", _WITH_RESTARTS),
         Condition("slow-disks", "disks", "on slow disks", EVERY_AREA, ("slow-disk:fsync",)),
     )
 }
@@ -72,6 +72,16 @@ def name_with(scenario: str, conditions: Iterable[str]) -> str:
     ('restart+large+stopped', 'restart')
     """
     return JOIN.join([scenario, *(each.name for each in conditions_of(conditions))])
+
+
+def split_name(name: str) -> tuple[str, list[str]]:
+    """Return the scenario and the conditions of a test's name.
+
+    >>> split_name("restart+large+stopped")
+    ('restart', ['large', 'stopped'])
+    """
+    scenario, *conditions = name.split(JOIN)
+    return scenario, conditions
 
 
 def can_affect(condition: Condition, scenario: type[Scenario]) -> bool:

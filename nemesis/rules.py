@@ -15,7 +15,12 @@ class Caught:
 
     mutant: str
     test: str
-    """A name of `SCENARIOS`."""
+    """A name of `SCENARIOS`, with the conditions that the mutant needs: "restart+large"."""
+
+    @property
+    def scenario(self) -> str:
+        """The test without its conditions."""
+        return self.test.partition("+")[0]
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,7 +45,7 @@ class Rule:
     @property
     def tests(self) -> tuple[str, ...]:
         """The scenarios that are `written` for it; by default those that catch its mutants."""
-        return self.written or tuple(dict.fromkeys(each.test for each in self.mutants if isinstance(each, Caught)))
+        return self.written or tuple(dict.fromkeys(each.scenario for each in self.mutants if isinstance(each, Caught)))
 
 
 def rules_of(test_name: str) -> tuple[Rule, ...]:

@@ -3,6 +3,7 @@
 from pathlib import Path
 from typing import get_args
 
+from capsize.nemesis.condition_tests import conditions_met_by
 from capsize.nemesis.rules import RULES, Area, Caught, Rule, Uncaught
 from capsize.raft.mutants import find
 
@@ -18,7 +19,8 @@ capsize run --opt trace=off --opt mutant=log.never_truncate --faults lost-tail  
 
 Each rule has *mutants*: versions of the reference Raft that break it. A [test](scenarios.md) is listed for a mutant
 only if it has caught that mutant from outside: through clients, `status` and the disk, without traces. That holds for
-{caught} of the {total} mutants. Where a race or the seed decides, a test may need several tries.
+{caught} of the {total} mutants. Where a race or the seed decides, a test may need several tries. A default run
+plays each test plainly, and also under the [conditions](conditions.md) that stand beside a rule.
 
 **What a valid run covers.** If a test has *passed*, your server was in the state in which its mutants fail, and behaved
 correctly. A test that was only *played*, or was missed, covers nothing for certain. Neither does a valid run exclude
@@ -45,6 +47,8 @@ def row(entry: Caught | Uncaught) -> str:
 def section(rule: Rule) -> str:
     """Return the rule, and the table of its mutants."""
     tests = f" Tests: {', '.join(f'`{name}`' for name in rule.tests)}." if rule.tests else ""
+    if conditions := conditions_met_by(rule):
+        tests += f" Conditions: {', '.join(f'`{name}`' for name in conditions)}."
     head = [f"**{rule.says}** ({rule.source}){tests}", "", "| mutant | its bug | caught by |", "|---|---|---|"]
     return "\n".join([*head, *map(row, rule.mutants), ""])
 

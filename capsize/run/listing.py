@@ -2,7 +2,7 @@
 
 import itertools
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import cached_property
@@ -12,6 +12,9 @@ from capsize.cluster.loading.find import load
 from capsize.cluster.system import System
 from capsize.config import DEFAULT, DEFAULT_RUNS, RunConfig, is_given
 from capsize.errors import UsageError
+from capsize.history.cluster.conditions import NO_EFFECT
+from capsize.nemesis.condition_tests import DEFAULT_TESTS
+from capsize.nemesis.conditions import Condition, can_affect, conditions_of, name_with, split_name
 from capsize.nemesis.faults import choose
 from capsize.nemesis.faults.skip_time import SkipTime
 from capsize.nemesis.part_coverage import PartCoverage, Play, cost
@@ -46,6 +49,7 @@ class Listing:
     def __init__(self, config: RunConfig, backend: Backend | None = None) -> None:
         self.config, self._backend = config, backend
         self._set = config.faults[0] if config.has_default_faults else DEFAULT
+        self._conditions = conditions_of(config.condition_names)
         self._options: dict[bool | None, dict[str, str]] = {}
         self._facts: dict[tuple[int, str], Facts] = {}
 
@@ -70,7 +74,7 @@ class Listing:
             own = without_time_limit(own)
         elif is_given(config, "time_limit_s"):
             own = replace(own, time_limit_s=max(1.0, config.time_limit_s / number))
-        return Test(kind.word, own, Setup(), kind.word, _estimate_s(kind))
+        return Test(name_with(kind.word, config.condition_names), own, Setup(), kind.word, _estimate_s(kind))
 
     def _default_tests(self) -> list[Test]:
         number, kinds = list(DEFAULT_RUNS).index(self._set), list(SCENARIOS.values())
@@ -79,6 +83,9 @@ class Listing:
             later = itertools.islice(generated, (number - 1) * GENERATED_PER_RUN, number * GENERATED_PER_RUN)
             kinds = [*kinds[number - 1 :: len(DEFAULT_RUNS) - 1], *later]
         tests = [test for kind in kinds for test in self._chosen_scenario(kind)]
+        if not number and not self._conditions:
+            for name, conditions in map(split_name, DEFAULT_TESTS):
+                tests += self._chosen_scenario(SCENARIOS[name], conditions, plays=1)
         makes_all = self.config.then or is_given(self.config, "time_limit_s")  # a limit may cut all other tests off
         checks = LastCheck if makes_all else (LastCheck.EVERY_NODE, LastCheck.HIDDEN_RETRIES)
         tests.append(Test(RANDOM, self.config, _chosen(*checks), estimate_s=2 * LONG_S))
@@ -93,16 +100,16 @@ class Listing:
         yield from TestGenerator(Space.of_run(self.config, self._backend), self._backend).tests(self.config.seed)
 
     def extra_test(self, name: str) -> Test | None:
-        """Return the test of --for that has this name, or else the test of a generated scenario."""
+        """Return the test of --for that has this name, or else that of any scenario under any conditions."""
         if not self.config.has_default_faults:
             return None
         if match := re.fullmatch(rf"(?:{GENERATED}|{AGED}|{RANDOM})#(\d{{1,5}})", name):
             early = itertools.islice(self.extra_tests(), int(match[1]) * len(WITH_GENERATED))
             return next((test for test in early if test.name == name), None)
-        word = name.partition("#")[0]
+        word, conditions = split_name(name.casefold().partition("#")[0])
         with suppress(UsageError):  # the name may be a pattern
-            if word not in SCENARIOS and (kind := built_in_scenario(word)) is not None:
-                return self._chosen_scenario(kind)[0]
+            if (conditions or word not in SCENARIOS) and (kind := built_in_scenario(word)) is not None:
+                return self._chosen_scenario(kind, conditions, plays=1)[0]
         return None
 
     def _generated(self, seed: int) -> Iterator[type[Scenario]]:
@@ -112,20 +119,26 @@ class Listing:
         chosen = PartCoverage().choose(possible, stream(seed, "generated"), age="new", planned=planned)
         return filter(None, (built_in_scenario(parts.name) for parts in chosen))
 
-    def _chosen_scenario(self, kind: type[Scenario]) -> list[Test]:
-        """Return a test for each share of its crash points, and for each play of a race."""
-        config = without_time_limit(self._config_for(kind))
-        if obstacle := why_not(kind.word, self.facts(config)):
-            return [Test(kind.word, config, _chosen(), kind.word, obstacle=obstacle)]
+    def _chosen_scenario(self, kind: type[Scenario], names: Sequence[str] = (), *, plays: int = 0) -> list[Test]:
+        """Return a test for each share of its crash points, and for each play of a race; with `plays`, that many.
+
+        It has the conditions of these `names`, and those of the run that can affect it.
+        """
+        conditions = conditions_of([*names, *(each.name for each in self._conditions if can_affect(each, kind))])
+        names = [each.name for each in conditions]
+        config = replace(without_time_limit(self._config_for(kind)), conditions=",".join(names))
+        stem, facts = name_with(kind.word, names), self.facts(config)
+        if obstacle := why_not(kind.word, facts) or _why_none(conditions, kind, facts):
+            return [Test(stem, config, _chosen(), kind.word, obstacle=obstacle)]
         # Only with keys is it short: the requests of a class race, and its timers must run out.
-        is_long = kind.word == PLAIN and isinstance(self.facts(config).workload, SpecWorkload)
+        is_long = kind.word == PLAIN and isinstance(facts.workload, SpecWorkload)
+        estimate_s = (LONG_S if is_long else _estimate_s(kind)) + ROUND_S * len(conditions)
+        shares = 1 if plays else kind.shares
         tests: list[Test] = []
-        for index in range(parts := kind.shares * kind.plays):
-            name = kind.word if parts == 1 else f"{kind.word}#{index + 1}"
-            setup = replace(_chosen(), share=(index % kind.shares, kind.shares))
-            tests.append(
-                Test(name, self._seeded(config, name), setup, kind.word, LONG_S if is_long else _estimate_s(kind))
-            )
+        for index in range(parts := plays or shares * kind.plays):
+            name = stem if parts == 1 else f"{stem}#{index + 1}"
+            setup = replace(_chosen(), share=(index % shares, shares))
+            tests.append(Test(name, self._seeded(config, name), setup, kind.word, estimate_s))
         return tests
 
     def _aged(self) -> Test:
@@ -200,6 +213,17 @@ class Listing:
 
 def _chosen(*checks: LastCheck) -> Setup:
     return Setup(is_chosen=True, last_checks=frozenset(checks))
+
+
+def _why_none(conditions: Sequence[Condition], kind: type[Scenario], facts: Facts) -> str:
+    """Return why the test can have none of its conditions, so that it would only repeat the plain one; else ""."""
+    reasons = [
+        next(filter(None, (why_not(fault, facts) for fault in each.faults)), "")
+        if can_affect(each, kind)
+        else NO_EFFECT
+        for each in conditions
+    ]
+    return reasons[0] if reasons and all(reasons) else ""
 
 
 def _estimate_s(kind: type[Scenario]) -> float:

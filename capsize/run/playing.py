@@ -22,6 +22,7 @@ from capsize.diagnosis.root_cause.consequences import DISKS
 from capsize.diagnosis.suspect_scenarios import shown_ns
 from capsize.errors import CapsizeError, NotReady, Refused, UsageError
 from capsize.history import store
+from capsize.history.cluster.conditions import played_conditions
 from capsize.history.cluster.stored_timeline import read_timeline
 from capsize.history.cluster.unused_disks import UNUSED_DISKS
 from capsize.history.health_figures import HealthFigures
@@ -41,6 +42,7 @@ from capsize.test.plan.facts import workload_of
 from capsize.test.plan.planner import ClusterFactory, create_cluster
 from capsize.test.runner import Finished, run
 from capsize.text.formatting import count
+from capsize.text.joining import joined
 from capsize.text.progress_lines import SharedLine, WarningLine
 from capsize.workloads.framework import loading
 
@@ -102,6 +104,8 @@ class PlayTest:
                 return TestResult(Result.SKIPPED, str(error), seconds=time.monotonic() - began_s, unusable=(*unusable,))
             raise
         played = replace(_result_of(test, finished, self.ignore), finished=finished, unusable=(*unusable,))
+        if test.config.conditions:
+            played = _with_skipped_conditions(test, played, finished.folder)
         return replace(played, seconds=time.monotonic() - began_s, lines=tuple(lines.kept))
 
     def _with_schedule(self, config: RunConfig, schedule: Schedule) -> RunConfig:
@@ -162,6 +166,20 @@ def _result_of(test: Test, finished: Finished, ignore: Sequence[str]) -> TestRes
         return TestResult(Result.PLAYED, describe_lack(scenario.lacks), scenario=scenario)
     points = f"tried {len(scenario.crashed_at)} of {count(len(scenario.crash_points), 'crash point')}"
     return TestResult(Result.PASSED, points if scenario.crash_points else None, scenario=scenario)
+
+
+def _with_skipped_conditions(test: Test, played: TestResult, folder: Path) -> TestResult:
+    """A test passes only under the conditions that it had. Without any, it has merely repeated the plain test."""
+    if played.result not in (Result.PASSED, Result.PLAYED):
+        return played
+    conditions = played_conditions(store.read_json(folder / store.RUN))
+    if not (skipped := {each.name: each.skipped for each in conditions if each.skipped is not None}):
+        return played
+    if len(skipped) == len(conditions) and test.scenario is not None and test.schedule is None:
+        reason = "; ".join(dict.fromkeys(skipped.values()))
+        return replace(played, result=Result.SKIPPED, reason=reason, skipped_conditions=skipped)
+    reason = "; ".join(filter(None, [played.reason, f"without {joined(list(skipped))}"]))
+    return replace(played, reason=reason, skipped_conditions=skipped)
 
 
 def failure_of(verdict: Verdict, ignored: Ignored) -> TestResult:

@@ -1,6 +1,7 @@
 """What one try of a test has shown, for every command."""
 
-from dataclasses import dataclass, replace
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from capsize.analysis.ignoring import Ignored
@@ -36,6 +37,8 @@ class TestResult(Alarms):
     """Whether its wrong answers came before its first fault."""
     unusable: tuple[str, ...] = ()
     """The workload that it was to have, if that turned out not to work with the system."""
+    skipped_conditions: Mapping[str, str] = field(default_factory=dict[str, str])
+    """The conditions that it was to have but had not, each with the reason."""
     lines: tuple[str, ...] = ()
     """Its warnings, and the other lines of progress that matter for the whole run."""
     alarms: tuple[str, ...] = ()

@@ -7,6 +7,7 @@ from fnmatch import fnmatchcase
 from itertools import islice
 
 from capsize.errors import UsageError, no_such
+from capsize.nemesis.conditions import split_name
 from capsize.run.listing import Listing
 from capsize.run.test import Test
 
@@ -80,7 +81,13 @@ def _contains(name: str, pattern: str) -> bool:
 
 
 def _named(pattern: str, names: Sequence[str]) -> list[str]:
-    return [name for name in names if pattern.casefold() in (name.casefold(), _stem(name).casefold())]
+    """Return the tests of this name. Its conditions may have any order, and it may lack those of --conditions."""
+    if exact := [name for name in names if pattern.casefold() in (name.casefold(), _stem(name).casefold())]:
+        return exact
+    scenario, conditions = split_name(pattern.casefold())
+    parts = {name: split_name(_stem(name).casefold()) for name in names}
+    near = {name: len(has) for name, (its, has) in parts.items() if its == scenario and set(conditions) <= set(has)}
+    return [name for name, number in near.items() if number == min(near.values())]
 
 
 def _matching(pattern: str, names: Sequence[str]) -> list[str]:

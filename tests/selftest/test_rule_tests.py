@@ -17,6 +17,7 @@ from capsize.cluster.systems.raft import STYLES
 from capsize.config import RunConfig
 from capsize.errors import Refused
 from capsize.history.cluster.scenarios import is_reached
+from capsize.nemesis.conditions import split_name
 from capsize.nemesis.rules import RULES, Caught
 from capsize.nemesis.scenario import SCENARIOS
 from capsize.test.origin.provenance import commit
@@ -60,6 +61,7 @@ def sound_rows():
 
 def play(store, name, seed, **options):
     """Play a scenario alone, with the sizes and the short ending that a default run gives it."""
+    name, conditions = split_name(name)
     kind = SCENARIOS[name]
     sizes = {"snapshot_every": "10000" if kind.snapshots is False else "20", "append_max": "2"}
     config = RunConfig(
@@ -68,6 +70,7 @@ def play(store, name, seed, **options):
         workload=kind.workload or "register",
         options={**sizes, **options},
         faults=(name,),
+        conditions=",".join(conditions),
         nodes=max(3, kind.nodes),
         backend="local",
         disk="fuse",

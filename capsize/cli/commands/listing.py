@@ -18,7 +18,7 @@ from capsize.text.formatting import terminal_line
 if TYPE_CHECKING:
     from capsize.nemesis.fault import Fault
 
-SHELVES = ("systems", "workloads", "scenarios", "faults", "models", "mutants", "quirks", "runs")
+SHELVES = ("systems", "workloads", "scenarios", "conditions", "faults", "models", "mutants", "quirks", "runs")
 WITH_BACKEND = frozenset({"scenarios", "faults"})
 WIDTH = 80
 
@@ -32,7 +32,7 @@ WIDTH = 80
 def listing(shelf: str, shows_all: bool, backend: str | None, store: Path, as_json: bool) -> int:
     """List systems, workloads, scenarios, faults and models.
 
-    An argument gives the details of one list, or lists mutants, quirks, or the runs in the store.
+    An argument gives the details of one list, or lists conditions, mutants, quirks, or the runs in the store.
     """
     if shelf and shelf not in SHELVES:
         raise no_such("list", shelf, SHELVES)
@@ -48,6 +48,8 @@ def listing(shelf: str, shows_all: bool, backend: str | None, store: Path, as_js
         lines = list(_fault_details(_shelf(shelf, store, backend), shows_all=shows_all))
     elif shelf == "scenarios":
         lines = list(_scenario_details(_shelf(shelf, store, backend)))
+    elif shelf == "conditions":
+        lines = list(_condition_details(_conditions()))
     elif shelf:
         lines = list(_details(_shelf(shelf, store, backend))) or [f"no {shelf} in {store}"]
     else:
@@ -84,7 +86,7 @@ def _overview(backend: str | None, *, shows_all: bool) -> Iterator[str]:
         yield from (f"  {line}" for line in _impossible(shown))
     yield from ("", "models", *_wrapped("  ", MODELS), "")
     yield "For details:  capsize list systems|workloads|scenarios|faults|models"
-    yield "Other lists:  capsize list mutants|quirks|runs"
+    yield "Other lists:  capsize list conditions|mutants|quirks|runs"
 
 
 def _scenario_details(rows: Sequence[dict[str, Any]]) -> Iterator[str]:
@@ -98,6 +100,21 @@ def _scenario_details(rows: Sequence[dict[str, Any]]) -> Iterator[str]:
     width = max(map(len, PARTS))
     for part, values in PARTS.items():
         yield from _wrapped(f"  {part:{width}}  ", values)
+
+
+def _condition_details(rows: Sequence[dict[str, Any]]) -> Iterator[str]:
+    """Yield the conditions, and then the tests of a default run that have some."""
+    from capsize.nemesis.condition_tests import DEFAULT_TESTS
+
+    yield from _details(rows)
+    yield from ("", "A default run has these tests. -k also takes any other SCENARIO+CONDITION.")
+    yield from (f"  {name}" for name in DEFAULT_TESTS)
+
+
+def _conditions() -> list[dict[str, Any]]:
+    from capsize.nemesis.conditions import CONDITIONS
+
+    return [{"name": each.name, "says": f"Play {each.says}", "more": each.kind} for each in CONDITIONS.values()]
 
 
 def _common_faults() -> list[str]:
@@ -160,6 +177,8 @@ def _shelf(name: str, store: Path, backend: str | None) -> list[dict[str, Any]]:
         return _runs(store)
     if name == "scenarios":
         return _scenarios(backend)
+    if name == "conditions":
+        return _conditions()
     if name == "faults":
         return _faults(backend)
     shelves = {"systems": _systems, "workloads": _workloads, "models": _models, "mutants": _mutants, "quirks": _quirks}

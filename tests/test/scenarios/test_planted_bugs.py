@@ -17,7 +17,7 @@ ROOT = Path(__file__).resolve().parents[3]
 GUIDES_TEST = ROOT / "bench" / "planted" / "brook" / "capsize-tests" / "test_second_term.py"
 REAL = [pytest.mark.slow, pytest.mark.realtime, pytest.mark.fuse, pytest.mark.download, pytest.mark.program("go")]
 TRIES = 5
-WITH_MUTANT = {entry.test for rule in RULES for entry in rule.mutants if isinstance(entry, Caught)}
+WITH_MUTANT = {entry.scenario for rule in RULES for entry in rule.mutants if isinstance(entry, Caught)}
 WITH_OWN_NAME = [name for name in SCENARIOS if "/" not in name]
 
 
