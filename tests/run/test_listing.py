@@ -18,10 +18,13 @@ from capsize.cluster.loading.find import load
 from capsize.cluster.system import GroupStatus, NodeStatus
 from capsize.config import DEFAULT_RUNS, FaultProfile
 from capsize.errors import Refused, UsageError
+from capsize.nemesis.condition_tests import DEFAULT_TESTS
+from capsize.nemesis.conditions import split_name
 from capsize.nemesis.parts import Combination
 from capsize.nemesis.scenario import QUEUE, SCENARIOS, Scenario
 from capsize.nemesis.schedule import parse
 from capsize.run.listing import Listing
+from capsize.run.selection import Selection
 from capsize.test.plan.planner import (
     TestPlan,
     plan_for_backend,
@@ -194,8 +197,50 @@ def test_commands_are_sent_again_only_to_a_server_that_recognises_ids(monkeypatc
 
 def test_the_backend_rules_out_scenarios() -> None:
     skipped = obstacles(able=("processes", "network"))
-    assert set(skipped) == {name for name, kind in SCENARIOS.items() if kind.needs - {"processes", "network"}}
+    plain = {name for name in skipped if "+" not in name}
+    assert plain == {name for name, kind in SCENARIOS.items() if kind.needs - {"processes", "network"}}
     assert skipped["restart:power"].startswith("needs disks")
+
+
+def test_a_default_run_adds_the_same_tests_under_conditions_for_every_seed() -> None:
+    for words in ("", "--seed 2"):
+        tests = listed(words)
+        assert [name for name, test in tests.items() if test.config.conditions] == list(DEFAULT_TESTS)
+        for name in DEFAULT_TESTS:
+            assert split_name(name) == (tests[name].scenario, list(tests[name].config.condition_names))
+            assert tests[name].obstacle is None
+
+
+def test_named_conditions_go_to_each_scenario_that_they_can_affect() -> None:
+    tests = listed("--conditions stopped,large")
+    assert {"restart+large+stopped", "new-leader+large", "snapshot-crash+large+stopped#2"} <= tests.keys()
+    assert [name for name in tests if name.startswith("restart+")] == ["restart+large+stopped"]
+
+
+@pytest.mark.parametrize(
+    ("words", "pattern", "names"),
+    [
+        ("", "restart", ["restart"]),
+        ("", "Restart+stopped+LARGE", ["restart+large+stopped"]),
+        ("", "restart+large", ["restart+large"]),
+        ("", "restart+*", [name for name in DEFAULT_TESTS if name.startswith("restart+")]),
+        ("--conditions large", "restart", ["restart+large"]),
+    ],
+)
+def test_a_pattern_selects_any_scenario_under_any_conditions(words, pattern, names) -> None:
+    assert [test.name for test in Selection((pattern,)).select(listing(words))] == names
+
+
+def test_a_test_that_can_have_none_of_its_conditions_starts_no_cluster() -> None:
+    tests = listing(able=("processes", "network"))
+    assert tests.extra_test("restart+unpowered").obstacle.startswith("needs disks")
+    assert tests.extra_test("restart+large+unpowered").obstacle is None
+
+
+@pytest.mark.parametrize(("names", "says"), [("larg", "did you mean 'large'"), ("first,last", "exclude each other")])
+def test_wrong_conditions_are_refused(names, says) -> None:
+    with pytest.raises(UsageError, match=says):
+        Listing(config_of(f"--conditions {names}"))
 
 
 def test_scenarios_that_need_a_disk_have_one_reason_if_there_is_none() -> None:

@@ -13,6 +13,7 @@ from scripted_tests import ScriptedTests
 from capsize.cli import invoke
 from capsize.cluster.loading.find import load
 from capsize.errors import NotReady, Refused, StoreError
+from capsize.nemesis.condition_tests import DEFAULT_TESTS
 from capsize.nemesis.scenario import SCENARIOS
 from capsize.report.html.page import render
 from capsize.test.interrupts import EndedEarly
@@ -52,7 +53,9 @@ def test_a_default_run_plays_every_test_that_applies_and_counts_them_in_its_firs
     code, lines = capsize("run --seed 1")
     assert code == 0
     skipped = {name for name, kind in SCENARIOS.items() if kind.needs & {"disks", "power", "fuse"}}
-    assert {name.partition("#")[0] for name in tests.tries} == {*SCENARIOS, "random", "aged"} - skipped
+    skipped |= {name for name in DEFAULT_TESTS if name not in tests.tries}
+    assert all("unpowered" in name or "disk" in name or ":power" in name for name in skipped & {*DEFAULT_TESTS})
+    assert {name.partition("#")[0] for name in tests.tries} == {*SCENARIOS, *DEFAULT_TESTS, "random", "aged"} - skipped
     assert lines[0].startswith("VALID ")
     assert f"{len(tests.tries) - 1} passed, 1 missed, {len(skipped)} skipped" in lines[0]
     assert lines[-1] == "  next    capsize run --for 10m --system raft --backend local --disk plain"

@@ -184,9 +184,9 @@ class Etcd(System):
         """
         first = min(self.nodes, key=_peer_url)
         deadline = time.monotonic() + FIRST_MEMBER_S
-        while node is not first and not self._begun and time.monotonic() < deadline:
+        while node is not first and not self._begun and (left_s := deadline - time.monotonic()) > 0:
             try:
-                get_json(first.listen("peer"), "/version", timeout_s=deadline - time.monotonic())
+                get_json(first.listen("peer"), "/version", timeout_s=left_s)
                 break
             except OSError, DefiniteError, HTTPException:
                 time.sleep(0.01)
