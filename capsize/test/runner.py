@@ -11,8 +11,7 @@ from capsize.checker.survival.verdict import CHANGED_ONCE
 from capsize.config import RunConfig
 from capsize.history import store
 from capsize.history.verdict import Verdict
-from capsize.nemesis.faults.skip_time import SkipTime
-from capsize.test.experiments.time_steps import TimeSteps
+from capsize.test.experiments.listing import try_skip
 from capsize.test.interrupts import EndedEarly, Interrupted, interruptible
 from capsize.test.output.progress_listener import ProgressListener
 from capsize.test.output.record import TestRecord
@@ -23,7 +22,6 @@ from capsize.test.plan.planner import ClusterFactory, TestPlan, create_cluster, 
 from capsize.test.plan.setup import Setup, Traits
 from capsize.test.running import RunningTest
 from capsize.test.scenarios.player import ScenarioPlayer
-from capsize.text.progress_lines import warning
 
 RUNS_PER_COLLECTION = 10
 """A test leaves garbage cycles, perhaps with an adapter's open files. Python's own full collection never becomes due,
@@ -109,15 +107,18 @@ def _attempt(
             test = RunningTest(plan, record, listener=listener, interruption=interruption)
             test.open(open_backend)
         except Interrupted as interrupted:
-            raise EndedEarly(
-                f"interrupted by {interrupted.by} before the load began; nothing is left running"
-            ) from None
+            raise _ended_early(interrupted.by) from None
         with closing(test):
             scenarios = ScenarioPlayer(test)
-            is_named = plan.default_faults is None and not setup.is_chosen
-            if is_named:
+            if plan.default_faults is None and not setup.is_chosen:
                 _require_named_faults(plan, record)
-            _try_skip(test, trial, must_keep=is_named and _names_skips(plan))
+            if trial is not None:
+                _keep_trial(trial, record)
+            if (objection := try_skip(scenarios.session)) is not None:
+                test.close()
+                if interruption.by:
+                    raise _ended_early(interruption.by)
+                raise _CannotSkip(objection, record.folder)
             with test.advise_on_errors(), test.surviving_bugs():
                 LoadPhase(test, scenarios).run()
                 if plan.default_faults is not None:
@@ -135,6 +136,10 @@ def _attempt(
         return Finished(plan.config, record.folder, verdict, report, interruption.by, families, scenarios.traits())
 
 
+def _ended_early(by: str) -> EndedEarly:
+    return EndedEarly(f"interrupted by {by} before the load began; nothing is left running")
+
+
 def _require_named_faults(first_plan: TestPlan, record: TestRecord) -> None:
     """Let the verdict require each fault that the user named, also if the running servers have ruled it out."""
     steps, skipped = first_plan.schedule.steps, first_plan.config.skipped_faults
@@ -142,30 +147,12 @@ def _require_named_faults(first_plan: TestPlan, record: TestRecord) -> None:
     record.update(kinds=list(dict.fromkeys([*record.metadata["kinds"], *named])))
 
 
-def _names_skips(plan: TestPlan) -> bool:
-    """Return whether a given schedule, or a finding, has skips of time. These say exactly what to inject."""
-    return bool(plan.config.schedule) and any(isinstance(step.fault, SkipTime) for step in plan.schedule.steps)
-
-
-def _try_skip(test: RunningTest, earlier: _CannotSkip | None, *, must_keep: bool) -> None:
-    """Raise _CannotSkip if the server cannot take the skips of time, and the test may start again without them."""
-    if earlier is not None:
-        with store.store_errors(earlier.folder, "keep the trial of a skip"):
-            earlier.folder.rename(test.record.folder / TRIAL_FOLDER)
-        remedy = f"the folder {TRIAL_FOLDER} has that history, and time_may_jump = true keeps the skips"
-        test.record.add_note(f"the run had no skips: {earlier.reason}; {remedy}")
-    objection = None
-    with test.advise_on_errors(), test.surviving_bugs(), test.waiter.measure("the trial of a skip"):
-        if (steps := TimeSteps.of(test)) is not None:
-            objection = steps.try_skip()
-    if objection is not None and must_keep:
-        test.record.add_note(f"the schedule names skips, so the run kept them, although {objection}")
-    elif objection is not None:
-        test.log(warning("the server cannot take a skip of time; starting again without skips"))
-        test.close()
-        if test.interruption.by:
-            raise EndedEarly(f"interrupted by {test.interruption.by} before the load began; nothing is left running")
-        raise _CannotSkip(objection, test.record.folder)
+def _keep_trial(trial: _CannotSkip, record: TestRecord) -> None:
+    """Move the files of the first start into the folder of the test, and say why it has no skips."""
+    with store.store_errors(trial.folder, "keep the trial of a skip"):
+        trial.folder.rename(record.folder / TRIAL_FOLDER)
+    remedy = f"the folder {TRIAL_FOLDER} has that history, and time_may_jump = true keeps the skips"
+    record.add_note(f"the run had no skips: {trial.reason}; {remedy}")
 
 
 def _make_unstarted_faults_optional(test: RunningTest) -> None:

@@ -1,10 +1,11 @@
-"""What only some tests do with their healed cluster, after the final reads. Each is a function of the session."""
+"""What only some tests do, before their load or after the final reads. Each is a function of the session."""
 
 from collections.abc import Callable, Iterator
 
 from capsize.analysis.scenario_checklist import PROBLEM
 from capsize.checker.survival.stages import SurvivalStep
 from capsize.errors import AdapterError, BackendError
+from capsize.nemesis.faults.skip_time import SkipTime
 from capsize.test.clients.hidden_retries import NOTE, retries_writes
 from capsize.test.experiments.every_node import each_voter_leads
 from capsize.test.experiments.idle_steps import Steps
@@ -14,12 +15,29 @@ from capsize.test.plan.missing_hooks import is_users_own
 from capsize.test.plan.setup import LastCheck
 from capsize.test.running import RunningTest
 from capsize.test.scenarios.session import Session
+from capsize.text.progress_lines import warning
 
 Experiment = Callable[[Session], None]
 
 
+def try_skip(session: Session) -> str | None:
+    """Before the load: return why the test must start again without skips of time; None if it can go on."""
+    test, plan, objection = session.test, session.test.plan, None
+    with test.advise_on_errors(), test.surviving_bugs(), test.waiter.measure("the trial of a skip"):
+        if (steps := TimeSteps.of(test)) is not None:
+            objection = steps.try_skip()
+    if objection is None:
+        return None
+    is_given = plan.config.schedule and plan.default_faults is None and not plan.setup.is_chosen
+    if is_given and any(isinstance(step.fault, SkipTime) for step in plan.schedule.steps):
+        test.record.add_note(f"the schedule names skips, so the run kept them, although {objection}")
+        return None
+    test.log(warning("the server cannot take a skip of time; starting again without skips"))
+    return objection
+
+
 def list_experiments(test: RunningTest) -> Iterator[tuple[str, Experiment]]:
-    """Yield the experiments of a test in their order, each with what it waits for.
+    """Yield the experiments on the healed cluster in their order, each with what it waits for.
 
     An election or a restart might repair a problem, so they follow all checks that could find one.
     """

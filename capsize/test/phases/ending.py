@@ -14,6 +14,7 @@ from capsize.checker.liveness.after_heal import CATCH_UP, stuck_nodes
 from capsize.checker.liveness.duty import Duty
 from capsize.checker.liveness.limits import MIN_LIMIT_S
 from capsize.cluster.client import in_background
+from capsize.errors import CapsizeError
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import freeze
 from capsize.test.evidence.hosts import detect_starvation, unreachable
@@ -25,12 +26,12 @@ from capsize.test.liveness.last_requests import LastRequests
 from capsize.test.output.progress_listener import Phase
 from capsize.test.output.results import proves_stall
 from capsize.test.output.stacks import collect_at_end
-from capsize.test.phases.recovery import recover
 from capsize.test.running import RunningTest
 from capsize.test.scenarios.session import Session
 from capsize.text.progress_lines import warning
 from capsize.workloads.framework.spec_workload import SpecWorkload
 
+POLL_S = 0.1
 COMMIT_S = 1.0
 EVIDENCE_S = 2.0
 """After a wrong answer, the final reads get this time from their first answer on, and so do the replicas to agree."""
@@ -99,14 +100,24 @@ class Ending:
             test.poller.detect_restart_loops()
             return
         end_s = self._waiter.now_s() + limits.usual_s
-        if "status" in test.plan.system.capabilities():
-            self._waiter.until(lambda: self._cluster.leader()[0], limits.usual_s, "a leader")
+        self._await_leader(limits.usual_s)
         self._let_settle()
         self._write_once(COMMIT_S)
         self._read_keys(EVIDENCE_S, first_within_s=end_s - self._waiter.now_s())
         if self._serves and test.first_anomaly is not None:
             compare_replicas(self._cluster, self._recorder, waiter=self._waiter, within_s=EVIDENCE_S)
             detect_hidden_retries(self._session)
+
+    def _await_leader(self, within_s: float) -> bool:
+        """Wait until a node reports that it leads, or no node can; return False if the time was too short."""
+
+        def is_decided() -> bool:
+            self._test.show(Phase.RECOVERY)
+            return self._cluster.leader()[0] is not None or self._last.is_hopeless()
+
+        if "status" not in self._cluster.system.capabilities():
+            return True
+        return self._waiter.until(is_decided, within_s, "a leader", every_s=POLL_S)
 
     def _write_once(self, within_s: float) -> bool:
         """Send a probe to the leader; return whether it succeeded in time."""
@@ -120,7 +131,7 @@ class Ending:
     # -- while the test may still pass -------------------------------------------------------------------------------
     def _check_healed_cluster(self) -> None:
         test = self._test
-        self._take("a leader", self._await_leader)
+        self._take("a leader", self._recover)
         if test.has_removed_members:
             self._take("a change of members", self._readmit_members)
             if test.has_removed_members:
@@ -140,19 +151,21 @@ class Ending:
         if test.observer is not None and test.observer.is_fit:
             self._take("the duties", self._send_remaining_changes)
 
-    def _await_leader(self) -> None:
+    def _recover(self) -> None:
         """Restart the nodes that ended by themselves, and wait for a leader."""
-        test = self._test
-        recover(
-            self._cluster,
-            self._recorder,
-            test.poller,
-            within_s=min(self._last.cluster_left_s(), test.service.left_s()),
-            waiter=self._waiter,
-            log=test.log,
-            on_poll=lambda: test.show(Phase.RECOVERY),
-            is_hopeless=self._last.is_hopeless,
-        )
+        test, cluster = self._test, self._cluster
+        within_s = min(self._last.cluster_left_s(), test.service.left_s())
+        test.poller.detect_crashes()
+        for name, state in cluster.at_once(lambda node: node.process()).items():
+            if isinstance(state, Exception) or state.alive or name in cluster.emptied:
+                continue
+            test.log(warning(f"the process of {name} ended by itself (code {state.code}); restarting it"))
+            try:
+                cluster.restart(cluster.node(name))
+            except CapsizeError as error:
+                test.log(warning(f"{name} could not be restarted: {error}"))
+        if not self._await_leader(within_s) and not self._waiter.is_cancelled:
+            self._recorder.phase("not-recovered", within_s=round(within_s))
 
     def _readmit_members(self) -> None:
         """Add the members that capsize has left removed, if the cluster serves again."""

@@ -38,7 +38,7 @@ def execute(tmp_path, monkeypatch):
         finished = run(config, tmp_path / "store", Setup(is_chosen=is_generated), open_backend=place)
         return finished, {step["kind"] for step in store.read_json(finished.folder / store.SCHEDULE)["steps"]}
 
-    monkeypatch.setattr("capsize.test.runner.TimeSteps", SimpleNamespace(of=trial))
+    monkeypatch.setattr("capsize.test.experiments.listing.TimeSteps", SimpleNamespace(of=trial))
     monkeypatch.setattr("fake_cluster.FakeNode.prepare", lambda node, wanted: None, raising=False)
     monkeypatch.setattr("capsize.nemesis.faults.skip_time.SkipTime.plan", lambda *_: Skip("these nodes have no clocks"))
     return execute
