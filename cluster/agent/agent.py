@@ -36,7 +36,7 @@ from capsize.cluster.agent.log_files import FOUND_SUFFIX, files_below, paths_nam
 from capsize.cluster.agent.log_times import SUFFIX, LogTimes
 from capsize.cluster.agent.no_proxy import no_proxy_for
 from capsize.cluster.agent.process import Process
-from capsize.cluster.agent.process_table import all_processes, boot_id, live_descendants, open_paths, runs
+from capsize.cluster.agent.process_table import all_processes, boot_id, live_family, open_paths, runs
 from capsize.cluster.agent.protocol import request
 from capsize.cluster.agent.results import ClockReading, Damage, Listener
 from capsize.cluster.agent.stacks import Stacks
@@ -182,7 +182,7 @@ class Agent:
         """Kill every process that this one started, except the one that serves the disk: it ends by itself."""
         deadline = time.monotonic() + 5.0
         spared = {os.getpid(), self.disk.helper.pid if self.disk.helper else 0}
-        while (left := {*live_descendants({os.getpid()}, all_processes())} - spared) and time.monotonic() < deadline:
+        while (left := {*live_family({os.getpid()})} - spared) and time.monotonic() < deadline:
             for pid in left:
                 with contextlib.suppress(OSError):
                     os.kill(pid, signal.SIGKILL)

@@ -17,13 +17,13 @@ from capsize.cluster.agent.listeners import all_listeners, held_by, is_free
 from capsize.cluster.agent.polling import attempts, wait_until
 from capsize.cluster.agent.process_table import (
     ProcessStat,
-    all_processes,
     environment_of,
     has_other_root,
     has_other_tracer,
     live_descendants,
     live_state,
     process_inodes,
+    processes_since,
     stat_of,
     thread_states,
 )
@@ -180,7 +180,7 @@ class Process:
             if not self._adopts or os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT) is None:
                 return
             main = self.recorded()
-            for pid, stat in all_processes().items():
+            for pid, stat in processes_since([os.getpid()]).items():
                 if stat.state == "Z" and self._is_adopted(stat) and pid not in self.children:
                     end = os.waitid(os.P_PID, pid, os.WEXITED | os.WNOHANG)
                     if end and main == (pid, stat.start):
@@ -202,6 +202,8 @@ class Process:
         if self.members():  # they still hold its ports and files
             self.kill(EXIT_CODE_WITHIN_S)
         self._reap_orphans()
+        if self.recorded() is None and sys.platform == "linux":
+            self.strangers = process_inodes()
         if problem := why_not_startable(argv[0], cwd or "/"):
             raise RequestError(f"cannot start {argv[0]}: {problem}")
         os.makedirs(os.path.dirname(log), exist_ok=True)

@@ -7,6 +7,7 @@ import contextlib
 import os
 import subprocess
 import sys
+from collections.abc import Collection
 from typing import NamedTuple
 
 from capsize.cluster.agent.host import read_text, tools_env
@@ -19,6 +20,10 @@ class ProcessStat(NamedTuple):
     """The start time; it distinguishes a process from a later one with the same pid."""
     session: int
     parent: int
+
+
+_starts: dict[tuple[int, int], int] = {}
+"""The start times of the processes that were seen, by pid and inode."""
 
 
 def stat_of(pid: int) -> ProcessStat | None:
@@ -47,6 +52,20 @@ def all_processes() -> dict[int, ProcessStat]:
     return {pid: stat for pid in process_inodes() if (stat := stat_of(pid))}
 
 
+def processes_since(pids: Collection[int]) -> dict[int, ProcessStat]:
+    """Return the processes that are not older than the oldest of `pids`, and so may be their descendants.
+
+    An older process is read only once, also for all later forks. Most processes of a machine are older.
+    """
+    since = min((int(stat.start) for stat in map(stat_of, pids) if stat), default=0)
+    present = process_inodes().items()
+    for ended in _starts.copy().keys() - present:
+        _starts.pop(ended, None)
+    stats = {key: stat for key in present if _starts.get(key, since) >= since and (stat := stat_of(key[0]))}
+    _starts.update({key: int(stat.start) for key, stat in stats.items()})
+    return {pid: stat for (pid, _), stat in stats.items() if int(stat.start) >= since}
+
+
 def process_inodes() -> dict[int, int]:
     """Return the inode of each pid in /proc, without reading any file. A new process gets a new inode."""
     with os.scandir("/proc") as entries:
@@ -59,6 +78,11 @@ def live_descendants(roots: set[int], processes: dict[int, ProcessStat]) -> list
     while children := {pid for pid, stat in processes.items() if stat.parent in family} - family:
         family |= children
     return sorted(pid for pid in family if pid in processes and live_state(pid, processes[pid].state))
+
+
+def live_family(roots: set[int]) -> list[int]:
+    """Return the live processes among `roots` and all their descendants, as they are now."""
+    return live_descendants(roots, processes_since(roots))
 
 
 def live_state(pid: int, state: str) -> str | None:

@@ -15,6 +15,7 @@ import logging
 import os
 import shlex
 import shutil
+import sys
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence, Set
 from concurrent.futures import Future, ThreadPoolExecutor, wait
@@ -26,7 +27,7 @@ import psutil
 
 from capsize.cluster.agent.clocks.faketime import remove_shared_clock
 from capsize.cluster.agent.polling import attempts
-from capsize.cluster.agent.process_table import runs
+from capsize.cluster.agent.process_table import processes_since, runs
 from capsize.cluster.agent.sweep import detach, holds, loops, remove_groups, remove_root, thaw
 from capsize.cluster.backends.engine_sockets import engine_sockets
 from capsize.cluster.backends.run_manifest import ProcessIdentity, RunManifest, run_manifests
@@ -67,7 +68,7 @@ def finish(manifest: RunManifest, *, thawed: bool = False) -> Sequence[str]:
 
     `thawed` means that no disk is frozen, as each agent has confirmed.
     """
-    cleaned = Sweep(frozenset([manifest.label]), force=True, healed=True, thawed=thawed).run()
+    cleaned = Sweep(frozenset([manifest.label]), force=True, is_own=True, thawed=thawed).run()
     for line in cleaned.removed:
         log.debug("removed: %s", line)
     for line in cleaned.stuck:
@@ -82,16 +83,16 @@ class Sweep:
     """One clean-up of this machine. It decides which runs to remove before it removes anything."""
 
     def __init__(
-        self, labels: frozenset[str] | None, *, force: bool, healed: bool = False, thawed: bool = False
+        self, labels: frozenset[str] | None, *, force: bool, is_own: bool = False, thawed: bool = False
     ) -> None:
-        """Find all leftovers; `healed`: no disk needs to be thawed from inside a container; `thawed`: none at all."""
-        self.healed = healed
+        """Find all leftovers. A run that `is_own` was made and healed by this process; with `thawed`, no disk is frozen."""
+        self.is_own = is_own
         self.thawed = thawed
         self.cleaned = Cleaned()
         self.kept: set[str] = set()
         """The labels of runs with something that could not be removed."""
         self.manifests = [manifest for manifest in run_manifests() if labels is None or manifest.label in labels]
-        self.processes = list(_processes())
+        self.processes = list(_processes(only_newer=is_own))
         self.engine = _Engine(labels, self.manifests)
         owners: dict[str, set[ProcessIdentity]] = defaultdict(set)
         for label, owner in self._carriers():
@@ -116,7 +117,7 @@ class Sweep:
         for device, label in () if self.thawed else self._loops():  # each check costs a new process for each disk
             if thaw(device):
                 self.cleaned.removed.append(f"freeze of the disk {device} of run {label}")
-        for thing, problem in self.engine.remove(self.doomed, healed=self.healed):
+        for thing, problem in self.engine.remove(self.doomed, healed=self.is_own):
             self._note(f"{thing.kind} {thing.name}", thing.label, problem)
         self._end_processes()
         for device, label in self._loops():
@@ -166,7 +167,7 @@ class Sweep:
                 self._note(f"process {process.pid} ({names[process]})", doomed[process], "")
             if left:
                 break
-            processes = [(process, label) for process, label, _ in _processes()]
+            processes = [(process, label) for process, label, _ in _processes(only_newer=self.is_own)]
         for process, label in left.items():
             self._note(f"process {process.pid}", label, "it was killed, but has not ended")
 
@@ -199,10 +200,14 @@ def _abandoned(owners: set[ProcessIdentity]) -> bool:
 
 
 # -- processes ---------------------------------------------------------------------------------------------------
-def _processes() -> Iterator[tuple[psutil.Process, str, ProcessIdentity | None]]:
-    """Yield the processes whose environment has a run's label, with the label and the owner."""
-    for process in psutil.process_iter():
+def _processes(*, only_newer: bool) -> Iterator[tuple[psutil.Process, str, ProcessIdentity | None]]:
+    """Yield the processes whose environment has a run's label, with the label and the owner.
+
+    With `only_newer`, those that are older than this process may be left out.
+    """
+    for pid in processes_since([os.getpid()]) if only_newer and sys.platform == "linux" else psutil.pids():
         try:
+            process = psutil.Process(pid)
             environment = process.environ()
         except psutil.Error, OSError:
             continue

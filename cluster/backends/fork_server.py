@@ -20,6 +20,7 @@ from typing import Any
 from capsize.cluster.agent import server
 from capsize.cluster.agent.connection import START_TIMEOUT_S
 from capsize.cluster.agent.launch import command, fork, set_name
+from capsize.cluster.agent.process_table import processes_since
 from capsize.cluster.agent.protocol import from_line, to_line
 from capsize.cluster.backends.run_manifest import marks_of
 from capsize.errors import BackendError
@@ -118,6 +119,8 @@ def main() -> None:
                     pass
             if not descriptors:
                 os._exit(0)
+            if sys.platform == "linux":
+                processes_since([os.getpid()])  # so that no child has to read the older ones
             fork(partial(_become, {"agent": server.serve, "proxy": proxy.serve}, room), descriptors)
             for descriptor in descriptors:
                 os.close(descriptor)

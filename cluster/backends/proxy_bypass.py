@@ -9,7 +9,7 @@ import contextlib
 from collections.abc import Callable, Collection, Mapping, Sequence
 
 from capsize.cluster.agent.polling import wait_until
-from capsize.cluster.agent.process_table import all_processes, live_descendants
+from capsize.cluster.agent.process_table import live_descendants, processes_since
 from capsize.cluster.backends.local import LocalNode
 from capsize.cluster.network.callers import open_files
 from capsize.cluster.network.connections import TcpSocket, list_tcp_sockets
@@ -51,12 +51,13 @@ def find_bypassed_ports(
 
 def _crossing_sockets(nodes: Sequence[LocalNode], cuts: Mapping[str, Collection[str]]) -> list[TcpSocket]:
     """Return the sockets of nodes whose other end belongs to a node that they should not hear."""
-    sockets, processes = list_tcp_sockets(), all_processes()
+    servers = {node.name: node.process().pid or -1 for node in nodes}
+    sockets, processes = list_tcp_sockets(), processes_since(servers.values())
     owners: dict[str, str] = {}
-    for node in nodes:
-        for pid in live_descendants({node.process().pid or -1}, processes):
+    for name, server in servers.items():
+        for pid in live_descendants({server}, processes):
             with contextlib.suppress(OSError):  # it has ended
-                owners.update(dict.fromkeys(open_files(pid), node.name))
+                owners.update(dict.fromkeys(open_files(pid), name))
     owned = {end: owners[file] for end in sockets if (file := f"socket:[{end.inode}]") in owners}
     senders = {(end.remote, end.local): name for end, name in owned.items()}
     return [end for end, name in owned.items() if senders.get((end.local, end.remote), "") in cuts.get(name, ())]

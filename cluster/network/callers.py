@@ -18,6 +18,8 @@ from functools import cache
 
 import psutil
 
+from capsize.cluster.agent.process_table import processes_since
+
 Address = tuple[str, int]
 
 CONTROLLER = "controller"
@@ -115,21 +117,31 @@ class Callers:
         for process, name in list(self.known.items()):
             if not process.is_running():
                 self.known.pop(process, None)
-            elif _holds(process, number, caller, called):
+            elif _holds(process.pid, number, caller, called):
                 return name
         return None
 
     def _search(self, number: int | None, caller: Address, called: Address) -> str | None:
-        """Look through all processes of this machine, the newest first."""
-        for pid in reversed(psutil.pids()):
+        """Look through all processes of this machine, the likely ones first."""
+        for pid in self._candidates(number, caller, called):
             with contextlib.suppress(psutil.Error):
-                process = psutil.Process(pid)
-                if process not in self.known and _holds(process, number, caller, called):
+                if _holds(pid, number, caller, called):
+                    process = psutil.Process(pid)
                     owner = self._belongs_to(process)
                     if owner is not None:
                         self.known[process] = owner
                     return owner
         return None
+
+    def _candidates(self, number: int | None, caller: Address, called: Address) -> Iterator[int]:
+        """Yield the processes that are newer than the proxy, the newest first; then all, if the socket still exists."""
+        if number is not None:
+            newer = processes_since([os.getpid()])
+            yield from sorted(newer, key=lambda pid: (int(newer[pid].start), pid), reverse=True)
+            yield self.controller
+            if socket_number(caller, called) != number:
+                return
+        yield from reversed(psutil.pids())
 
     def _belongs_to(self, process: psutil.Process) -> str | None:
         for relative in _with_parents(process):
@@ -197,11 +209,11 @@ def _ask_kernel(caller: Address, called: Address) -> int:
     return int(struct.unpack_from("=I", answer, 84)[0]) if kind == SOCK_DIAG_BY_FAMILY else 0
 
 
-def _holds(process: psutil.Process, number: int | None, caller: Address, called: Address) -> bool:
+def _holds(pid: int, number: int | None, caller: Address, called: Address) -> bool:
     try:
         if number is not None:
-            return f"socket:[{number}]" in open_files(process.pid)
-        return any((each.laddr, each.raddr) == (caller, called) for each in process.net_connections("tcp"))
+            return f"socket:[{number}]" in open_files(pid)
+        return any((each.laddr, each.raddr) == (caller, called) for each in psutil.Process(pid).net_connections("tcp"))
     except OSError, psutil.Error:  # it has ended, or belongs to another user
         return False
 

@@ -1,4 +1,4 @@
-"""Lists the established TCP connections of this machine with their traffic, by sock_diag(7). Linux only."""
+"""Lists the TCP sockets of this machine with their traffic, by sock_diag(7). Linux only."""
 
 import socket
 import struct
@@ -9,7 +9,8 @@ from typing import NamedTuple
 from capsize.cluster.network.callers import NETLINK_SOCK_DIAG, REQUEST, SOCK_DIAG_BY_FAMILY
 from capsize.cluster.network.shaper import attributes_in
 
-DUMP, ESTABLISHED, INET_DIAG_INFO = 0x300, 1, 2
+DUMP, INET_DIAG_INFO = 0x300, 2
+ESTABLISHED, LISTEN = 1, 10
 HEADER_BYTES, MESSAGE_BYTES = 16, 72
 """The sizes of `nlmsghdr` and `inet_diag_msg`."""
 LAST_DATA_RECV, BYTES_RECEIVED = 52, 128
@@ -35,16 +36,16 @@ class TcpSocket(NamedTuple):
     """Since it last received data."""
 
 
-def list_tcp_sockets() -> list[TcpSocket]:
-    """Return the sockets of all established connections. Raises OSError where the kernel does not list them."""
-    messages = (message for family in (socket.AF_INET, socket.AF_INET6) for message in _dump(family))
+def list_tcp_sockets(state: int = ESTABLISHED) -> list[TcpSocket]:
+    """Return all sockets in this state. Raises OSError where the kernel does not list them."""
+    messages = (message for family in (socket.AF_INET, socket.AF_INET6) for message in _dump(family, state))
     return [parsed for message in messages if (parsed := _parse(message)) is not None]
 
 
-def _dump(family: int) -> Iterator[bytes]:
+def _dump(family: int, state: int) -> Iterator[bytes]:
     if sys.platform != "linux":
         raise OSError("sock_diag needs Linux")
-    query = struct.pack("=BBBxI48x", family, socket.IPPROTO_TCP, 1 << (INET_DIAG_INFO - 1), 1 << ESTABLISHED)
+    query = struct.pack("=BBBxI48x", family, socket.IPPROTO_TCP, 1 << (INET_DIAG_INFO - 1), 1 << state)
     with socket.socket(socket.AF_NETLINK, socket.SOCK_DGRAM, NETLINK_SOCK_DIAG) as kernel:
         kernel.send(struct.pack("=IHHII", HEADER_BYTES + len(query), SOCK_DIAG_BY_FAMILY, REQUEST | DUMP, 0, 0) + query)
         while answer := kernel.recv(1 << 16):

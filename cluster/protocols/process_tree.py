@@ -9,7 +9,7 @@ import threading
 
 import psutil
 
-from capsize.cluster.agent.process_table import all_processes, live_descendants
+from capsize.cluster.agent.process_table import live_family
 
 WATCH = 'while read -r line; do groups=$line; done; [ -z "$groups" ] || kill -s KILL -- $groups'
 """Each line lists all groups. The input ends when the process that writes it ends, for whatever reason."""
@@ -71,7 +71,7 @@ def kill_tree(*processes: subprocess.Popen[bytes]) -> None:
     Only the group has the children of a parent that has ended. Only the tree has those with a group of their own.
     """
     running = {process.pid for process in processes if process.poll() is None}
-    descendants = _descendants(running) if running else []
+    descendants = descendants_of(running) if running else []
     for process in processes:
         if process.pid in running or not psutil.pid_exists(process.pid):  # else another process has its number now
             with contextlib.suppress(ProcessLookupError, PermissionError):
@@ -84,13 +84,16 @@ def kill_tree(*processes: subprocess.Popen[bytes]) -> None:
             descendant.kill()
 
 
-def _descendants(pids: set[int]) -> list[psutil.Process]:
-    """On Linux, most programs are ruled out at a fraction of psutil's cost: each failed request may end one."""
+def descendants_of(pids: set[int]) -> list[psutil.Process]:
+    """Return what these processes have started, and so on. For each of them, psutil would read all processes again."""
     descendants: list[psutil.Process] = []
-    with contextlib.suppress(OSError):
-        if sys.platform == "linux" and {*live_descendants(pids, all_processes())} <= pids:
-            return descendants
-    for pid in pids:
-        with contextlib.suppress(psutil.Error, OSError):
-            descendants += psutil.Process(pid).children(recursive=True)
+    if sys.platform == "linux":
+        with contextlib.suppress(OSError):
+            for pid in {*live_family(pids)} - pids:
+                with contextlib.suppress(psutil.Error):
+                    descendants.append(psutil.Process(pid))
+    else:
+        for pid in pids:
+            with contextlib.suppress(psutil.Error, OSError):
+                descendants += psutil.Process(pid).children(recursive=True)
     return descendants

@@ -12,9 +12,11 @@ from pathlib import Path
 
 import psutil
 
-from capsize.cluster.agent.listeners import all_listeners, held_by
+from capsize.cluster.agent.process_table import open_paths
 from capsize.cluster.backends.run_manifest import RunManifest
 from capsize.cluster.loading.find import load
+from capsize.cluster.network.connections import LISTEN, list_tcp_sockets
+from capsize.cluster.protocols.process_tree import descendants_of
 from capsize.config import RunConfig
 from capsize.errors import BackendError
 from capsize.history.store import LATEST
@@ -50,13 +52,15 @@ def foreign_resources(run: RunManifest) -> set[str] | None:
     ports = {thing["number"] for thing in run.all("port")}
     folders = tuple(os.path.realpath(thing["path"]) for thing in run.all("folder"))
     resources: set[str] = set()
-    if not (processes := list(_processes_of_nodes(run))):
+    if not (processes := descendants_of({thing["pid"] for thing in run.all("process")})):
         return None
-    listeners = all_listeners()
+    listeners: dict[str, int] = {}
+    with suppress(OSError):  # then psutil finds them
+        listeners = {f"socket:[{each.inode}]": each.local.port for each in list_tcp_sockets(LISTEN)}
     for process in processes:
         with suppress(psutil.Error, OSError):
-            held = held_by([process.pid], listeners)
-            resources.update(f"port {each.port}" for each in held if each.port not in ports)
+            held = {listeners[path] for path in open_paths(process.pid) if path in listeners}
+            resources.update(f"port {port}" for port in held - ports)
             for each in process.net_connections("udp" if listeners else "inet"):  # psutil reads all TCP sockets anew
                 is_bound = each.status == psutil.CONN_LISTEN or (each.type == socket.SOCK_DGRAM and not each.raddr)
                 if is_bound and each.laddr and each.laddr[1] not in ports:
@@ -81,13 +85,6 @@ def _is_engine_here(address: str) -> bool:
             with closing(connect()) as client:
                 return bool(client.info().get("KernelVersion") == os.uname().release)
     return False
-
-
-def _processes_of_nodes(run: RunManifest) -> Iterator[psutil.Process]:
-    """Yield what the agents have started."""
-    for thing in run.all("process"):
-        with suppress(psutil.Error):
-            yield from psutil.Process(thing["pid"]).children(recursive=True)
 
 
 def _changed_files(process: psutil.Process, folders: tuple[str, ...]) -> Iterator[str]:
