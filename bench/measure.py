@@ -460,7 +460,7 @@ import psutil
 from capsize.run.testbeds.simulated import simulated_testbed
 
 def used_s():
-    return time.process_time(), sum(sum(child.cpu_times()[:2]) for child in psutil.Process().children())
+    return time.process_time(), sum(sum(child.cpu_times()[:2]) for child in psutil.Process().children(recursive=True))
 
 testbed, wanted, group = simulated_testbed(sys.argv[1]), int(sys.argv[2]), 32
 testbed.execute(testbed.generate(-1))  # loads the checkers

@@ -85,7 +85,7 @@ class Sweep:
     def __init__(
         self, labels: frozenset[str] | None, *, force: bool, is_own: bool = False, thawed: bool = False
     ) -> None:
-        """Find all leftovers. A run that `is_own` was made and healed by this process; with `thawed`, no disk is frozen."""
+        """Find all leftovers; `is_own`: this process has made and healed the run; `thawed`: no disk is frozen."""
         self.is_own = is_own
         self.thawed = thawed
         self.cleaned = Cleaned()

@@ -2,9 +2,11 @@
 
 import contextlib
 import itertools
+import os
 import secrets
 import socket
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from functools import cache
 from pathlib import Path
 
 from capsize.cluster.agent.listeners import is_free
@@ -19,8 +21,11 @@ FURTHER_PORTS = range(10000, 65536)
 MIN_PORTS = 1000
 EPHEMERAL = Path("/proc/sys/net/ipv4/ip_local_port_range")
 
-_turns = itertools.count(secrets.randbelow(len(PORTS)))
-"""It goes on from cluster to cluster, so that a leftover client of one cluster does not reach the next."""
+
+@cache
+def _turns(pid: int) -> Iterator[int]:
+    """Count on from cluster to cluster of a process, so that a leftover client of one does not reach the next."""
+    return itertools.count(secrets.randbelow(len(PORTS)))
 
 
 def take_port(manifest: RunManifest) -> int:
@@ -28,7 +33,7 @@ def take_port(manifest: RunManifest) -> int:
     ports = _usable_ports()
     with locked(manifest.folder):
         taken = {int(thing["number"]) for each in run_manifests() for thing in each.all("port")}
-        for turn in itertools.islice(_turns, len(ports)):
+        for turn in itertools.islice(_turns(os.getpid()), len(ports)):
             number = ports[turn % len(ports)]
             if number not in taken and _is_free(number):
                 manifest.record("port", number=number)

@@ -128,6 +128,8 @@ class ClusterWorkers:
         if not self._is_parallel and self.size > 1:
             self._try_processes(task)
         if not self._is_parallel:
+            if not self._stopped.is_set():
+                self._processes.prepare(task)  # the first cluster leaves time for that
             return self._run_alone(task, given)
         self._processes.limit = self.size
         future = self._processes.submit(task, given)

@@ -8,18 +8,16 @@ import contextlib
 import os
 import pickle
 import signal
-import subprocess
-import sys
 import threading
 from collections import deque
 from concurrent.futures import Future, wait
 from multiprocessing.connection import Pipe
-from pathlib import Path
 from typing import Any, NamedTuple
 
 from capsize.cluster.backends.run_manifest import ProcessIdentity, run_manifests
 from capsize.errors import BackendError
 from capsize.run.workers.interface import Salvageable, Task
+from capsize.run.workers.parent import EXIT_S, Parent
 from capsize.test.interrupts import EndedEarly
 
 WORKER_BYTES = 400_000_000
@@ -28,7 +26,6 @@ ATTEMPTS = 2
 """A task whose worker is lost runs once more, unless it is `Salvageable`."""
 END_TASK_S = 120.0
 """How long a task may take to remove its cluster when the workers are closed."""
-EXIT_S = 10.0
 
 
 class _Request(NamedTuple):
@@ -40,18 +37,16 @@ class _Request(NamedTuple):
 class _Process:
     """One worker. It has its own process group, so that only the main process gets Ctrl-C."""
 
-    def __init__(self) -> None:
+    def __init__(self, parent: Parent) -> None:
         self._tasks, tasks = Pipe()
         signals, self._signals = Pipe(duplex=False)
-        with tasks, signals:
-            handles = tasks.fileno(), signals.fileno()
-            paths = [path or str(Path.cwd()) for path in sys.path]
-            # PYTHONPATH would also reach the user's servers and clients, which may have another Python.
-            program = f"import sys; sys.path = {paths}; import {__package__}.program as worker; worker.serve{handles}"
-            self._process = subprocess.Popen(
-                [sys.executable, "-c", program], stdin=subprocess.DEVNULL, pass_fds=handles, process_group=0
-            )
-        self.identity = ProcessIdentity.of(self._process.pid)
+        self._reports, reports = Pipe(duplex=False)
+        try:
+            with tasks, signals, reports:
+                parent.start_worker(tasks, signals, reports)
+            self.identity = ProcessIdentity.of(self._reports.recv())
+        except EOFError, OSError:
+            raise BackendError("--workers: a worker could not be started; if memory ran out, use fewer") from None
 
     def execute(self, request: bytes) -> bytes:
         """Return the answer to a pickled task. Raises EOFError or OSError if the worker is lost."""
@@ -69,13 +64,12 @@ class _Process:
 
     def remove(self) -> int:
         """Wait for the exit, remove any cluster that the worker left, and return its exit code."""
-        try:
-            self._process.wait(EXIT_S)
-        except subprocess.TimeoutExpired:
-            os.killpg(self._process.pid, signal.SIGKILL)
-        code = self._process.wait()
-        self._signals.close()
-        if code and (labels := [run.label for run in run_manifests() if run.owner.pid == self._process.pid]):
+        code, pid = -signal.SIGKILL.value, self.identity.pid
+        with self._reports, self._signals, contextlib.suppress(EOFError, ProcessLookupError):
+            if not self._reports.poll(EXIT_S):
+                os.killpg(pid, signal.SIGKILL)
+            code = self._reports.recv()
+        if code and (labels := [run.label for run in run_manifests() if run.owner.pid == pid]):
             from capsize.cluster.backends.cleanup import cleanup
 
             cleanup(labels)
@@ -88,17 +82,29 @@ class Processes:
     def __init__(self, limit: int, *, queued: int = 0) -> None:
         self.limit = limit
         self._queued = queued
-        self._lock = threading.Lock()
+        self._lock = threading.RLock()
         self._waiting: deque[tuple[Future[Any], _Request]] = deque()
         self._running: set[Future[Any]] = set()
         self._processes: list[_Process] = []
         self._idle: list[_Process] = []
+        self._parent: Parent | None = None
         self._ended_by: str | None = None
 
     @property
     def size(self) -> int:
         """How many tasks there is room for."""
         return self.limit + self._queued
+
+    def prepare(self, task: Task[Any, Any]) -> Parent:
+        """Let the parent of the workers import capsize's code for such tasks, unless it runs already."""
+        with self._lock:
+            if self._parent is not None and not self._parent.is_running:
+                self._parent.close()
+                self._parent = None
+            if self._parent is None:
+                module = type(task).__module__
+                self._parent = Parent([module] if module.startswith("capsize.") else [])
+            return self._parent
 
     def submit[RESULT](self, task: Task[Any, RESULT], given: Any) -> Future[RESULT]:
         """Start a task as soon as there is room."""
@@ -130,6 +136,8 @@ class Processes:
             process.dismiss()
         for process in processes:
             process.remove()
+        if self._parent is not None:
+            self._parent.close()
 
     def _start_waiting(self) -> None:
         with self._lock:
@@ -156,7 +164,7 @@ class Processes:
         """Return the result and the error of a task."""
         code = None
         for _ in range(ATTEMPTS):
-            process = self._take_process()
+            process = self._take_process(request.task)
             try:
                 answer = process.execute(request.pickled)
             except EOFError, OSError:
@@ -174,11 +182,11 @@ class Processes:
             f"--workers: a run was lost twice with its process (exit code {code}); if memory ran out, use fewer workers"
         )
 
-    def _take_process(self) -> _Process:
+    def _take_process(self, task: Task[Any, Any]) -> _Process:
         """Return an idle worker, or a new one. Raises EndedEarly after `end`."""
         with self._lock:
             if not self._idle and self._ended_by is None:
-                process = _Process()
+                process = _Process(self.prepare(task))
                 self._processes.append(process)
                 self._idle.append(process)
             if self._ended_by is not None:
