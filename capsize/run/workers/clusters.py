@@ -40,7 +40,9 @@ OVERBOOKED_SHARE = 1.1
 """The share of the processors that overbooked clusters may ask for: each needs less when it has to share them."""
 SATURATED_SHARE = 0.95
 """Above this load of the processors, the clusters get only this share."""
-OVERBOOKED_PER_CORE = 3
+IDLE_SHARE = 0.85
+"""Below this load, there is room for one more overbooked cluster."""
+OVERBOOKED_PER_CORE = 4
 """The most clusters for each core, if their measured load allows it: a run mostly waits, for elections and restarts."""
 MAX_CLUSTERS = 24
 """The kernel's ARP table and its inotify instances suffice for about this many clusters of five containers."""
@@ -63,14 +65,17 @@ def affordable(samples: Sequence[Sample], cores: float, free_bytes: int, *, over
     >>> affordable([Sample(1, 1.5, 0)], 8, 10**10), affordable([Sample(4, 8.0, 0)], 8, 10**10)
     (4, 3)
     """
-    cores_each = sum(sample.busy_cores for sample in samples) / sum(sample.clusters for sample in samples)
+    busy_cores, clusters = fmean(each.busy_cores for each in samples), fmean(each.clusters for each in samples)
     bytes_each = WORKER_BYTES + max(0, *(sample.used_bytes / sample.clusters for sample in samples))
-    is_saturated = fmean(sample.busy_cores for sample in samples) > SATURATED_SHARE * cores
+    is_saturated = busy_cores > SATURATED_SHARE * cores
     share = (SATURATED_SHARE if is_saturated else OVERBOOKED_SHARE) if overbook else USABLE_SHARE
     per_core = OVERBOOKED_PER_CORE if overbook else 1
-    by_cores = share * cores / max(cores_each, share / per_core)
-    by_cores = max(by_cores, 2) if overbook else by_cores  # one test with much load says little about the next
-    return max(1, int(round(min(by_cores, USABLE_SHARE * free_bytes / bytes_each, MAX_CLUSTERS), 6)))
+    by_cores = share * cores / max(busy_cores / clusters, share / per_core)
+    if overbook:  # a few tests with much load say little about the next
+        is_idle = busy_cores < IDLE_SHARE * cores
+        by_cores = max(by_cores, round(clusters) + 1 if is_idle else 2)
+    by_memory = USABLE_SHARE * free_bytes / bytes_each
+    return max(1, int(round(min(by_cores, per_core * cores, by_memory, MAX_CLUSTERS), 6)))
 
 
 def _load_adapters(systems: frozenset[str], _task: object) -> None:

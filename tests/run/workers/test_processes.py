@@ -14,6 +14,7 @@ from worker_tasks import Dies, DiesWithEvidence, Endless, Pid, WaitsForSignal
 
 from capsize.cli import invoke
 from capsize.cluster.agent.polling import wait_until
+from capsize.cluster.agent.process_table import runs
 from capsize.errors import BackendError, UsageError
 from capsize.run.in_order import in_groups, in_order
 from capsize.run.workers import open_workers
@@ -28,6 +29,24 @@ def test_a_worker_outlasts_errors_and_ends_with_the_command() -> None:
         assert "SystemExit" in str(workers.submit(Pid(), SystemExit(1)).exception(60))
         assert workers.submit(Pid(), None).result(60) == pid
     assert not psutil.pid_exists(pid)
+
+
+@pytest.mark.slow
+def test_workers_descend_from_one_parent_which_is_replaced_if_it_is_lost(tmp_path: Path) -> None:
+    def parent_of(pid: int) -> psutil.Process:
+        return next(each for each in psutil.Process(pid).parents() if each.ppid() == os.getpid())
+
+    with open_workers("3") as workers:
+        parents = []
+        for name in "abc":
+            parents.append(parent_of(workers.submit(Pid(), None).result(60)))
+            workers.submit(WaitsForSignal(), tmp_path / name)  # so that the next task needs a new worker
+            assert wait_until((tmp_path / name).exists, 60.0)
+            if name == "b":
+                parents[-1].kill()
+                assert wait_until(lambda: not runs(parents[-1].pid), 60.0)
+    assert parents[0] == parents[1] != parents[2]
+    assert not parents[2].is_running()
 
 
 @pytest.mark.slow
