@@ -24,8 +24,8 @@ SKIP = {"at_s": 0.1, "duration_s": 0, "fault": {"fault": "skip-time", "seconds":
 def execute(tmp_path, monkeypatch):
     """Return a function for a run whose trial of a skip fails. It returns the run, and the faults of its schedule."""
 
-    def trial(session):
-        return SimpleNamespace(try_skip=lambda: "it counts ticks" if "skip" in session.plan.needs else None)
+    def trial(test):
+        return SimpleNamespace(try_skip=lambda: "it counts ticks") if "skip" in test.plan.needs and not test.clients.loads else None
 
     def place(plan, label):
         return CreatedCluster(cluster_of(World(), plan.system, ("processes", "skip", "clock", "monotonic")), "fake")
@@ -38,7 +38,7 @@ def execute(tmp_path, monkeypatch):
         finished = run(config, tmp_path / "store", Setup(is_chosen=is_generated), open_backend=place)
         return finished, {step["kind"] for step in store.read_json(finished.folder / store.SCHEDULE)["steps"]}
 
-    monkeypatch.setattr("capsize.test.experiments.listing.TimeSteps", SimpleNamespace(of=trial))
+    monkeypatch.setattr("capsize.test.experiments.listing.TimeSteps.of", trial)
     monkeypatch.setattr("fake_cluster.FakeNode.prepare", lambda node, wanted: None, raising=False)
     monkeypatch.setattr("capsize.nemesis.faults.skip_time.SkipTime.plan", lambda *_: Skip("these nodes have no clocks"))
     return execute
