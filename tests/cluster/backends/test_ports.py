@@ -18,7 +18,7 @@ def own_manifests(monkeypatch, tmp_path):
 
 
 def test_clusters_that_try_the_same_numbers_at_once_get_different_ports(monkeypatch):
-    monkeypatch.setattr(ports, "_turns", itertools.cycle(range(40)))
+    monkeypatch.setattr(ports, "_turns", lambda pid: itertools.cycle(range(40)))
 
     def take(label):
         manifest = RunManifest.open(label)

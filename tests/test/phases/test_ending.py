@@ -189,7 +189,7 @@ def test_timers_are_awaited_unless_the_last_requests_have_failed(execute, monkey
     monkeypatch.setattr(
         "capsize.test.experiments.time_steps.TimeSteps.test_deadlines", lambda steps: waits.append(steps)
     )
-    monkeypatch.setattr("capsize.test.phases.ending.recover", lambda cluster, *_, **__: recoveries.append(cluster))
+    monkeypatch.setattr("capsize.test.phases.ending.Ending._recover", lambda ending: recoveries.append(ending))
     execute(f"{__name__}:JobServer", f"{__name__}:ExpiringJobs", lambda *_: stalls and recoveries)
     assert bool(waits) is not stalls
 
