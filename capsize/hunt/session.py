@@ -11,7 +11,7 @@ from typing import Any
 from capsize.cluster.backends.run_manifest import ProcessIdentity
 from capsize.errors import StoreError
 from capsize.history import store
-from capsize.hunt.doubts import is_open_stall
+from capsize.history.suite_record import Result
 from capsize.hunt.finding import UNCONFIRMED_FIX, HuntFinding
 from capsize.hunt.folder import HuntFolder, Situations
 from capsize.hunt.search import GENERATION_SIZE, Search
@@ -19,6 +19,8 @@ from capsize.hunt.situations import situations
 from capsize.hunt.state import HuntState
 from capsize.hunt.status import status_line
 from capsize.hunt.triage import Triage
+from capsize.run.generator.condition_pairs import turn_of
+from capsize.run.generator.deck import without
 from capsize.run.generator.turns import TestGenerator
 from capsize.run.playing import PlayTest
 from capsize.run.result import TestResult
@@ -32,7 +34,8 @@ class Hunt:
     """One hunt in its folder of the store. `run_hunt` starts or continues it.
 
     The `generator` makes its tests on real nodes, and the `simulator` then has their library. Without a generator, all
-    tests are simulated. `task` has the names of --ignore. `log` gets lines of progress, `show` the status line.
+    tests are simulated. `remaining` returns the tests under conditions for the hunt's seed, which take turns with the
+    generated ones. `task` has the names of --ignore. `log` gets lines of progress, `show` the status line.
     """
 
     def __init__(
@@ -43,6 +46,7 @@ class Hunt:
         seed: int,
         asked: Mapping[str, Any],
         generator: TestGenerator | None = None,
+        remaining: Callable[[int], Sequence[Test]] = lambda seed: (),
         task: PlayTest | None = None,
         argv: Sequence[str] = (),
         log: Callable[[str], object] = lambda line: None,
@@ -59,6 +63,7 @@ class Hunt:
         stored = self.folder.read_state(new)
         self.resumed = stored is not None
         self.state = stored or new
+        self._remaining = remaining(self.state.seed)
         self.search = Search(self.state.seed, simulator)
         self.search.restore(self.folder.read_learned())
         keeps: set[str] = set()
@@ -73,8 +78,14 @@ class Hunt:
     def test(self, number: int, running: Collection[Test]) -> Test:
         """Return the test on real nodes with this number."""
         assert self.generator is not None
-        test, name = self.generator.test(self.state.seed, number, self.state.tried, running), self.folder.path.name
-        return replace(test, config=replace(test.config, name=name), setup=replace(test.setup, campaign=name))
+        test, tried, name = turn_of(number, self._remaining), self.state.tried, self.folder.path.name
+        if isinstance(test, int):
+            test = self.generator.test(self.state.seed, test, tried, running)
+        elif test.config.workload in tried.left_out_workloads:
+            workload, *_ = without(self.generator.space.workloads, tried.left_out_workloads)
+            test = replace(test, config=replace(test.config, workload=workload))
+        setup = replace(test.setup, campaign=name, reports_pass=False)
+        return replace(test, config=replace(test.config, name=name), setup=setup)
 
     @property
     def runs(self) -> int:
@@ -112,7 +123,7 @@ class Hunt:
         """Add the failure of a test on real nodes to its finding, or remember its unconfirmed stall."""
         if result.alarms:
             self.triage.add(result, self.runs + 1)
-        elif result.finished is not None and is_open_stall(result):
+        elif result.finished is not None and result.is_open_stall:
             self.state.open_stall = f"{result.finished.folder.name}: {result.reason}"
 
     def record_test(self, position: int, test: Test, result: TestResult) -> None:
@@ -121,7 +132,8 @@ class Hunt:
         folder = self.folder.path / result.finished.folder.name
         reached: Situations = ()
         self.state.count(result.valid, result.reason)
-        self.state.tried.unknown_runs += result.valid == "unknown"
+        is_excused = test.scenario is not None and result.result in (Result.MISSED, Result.SKIPPED)  # as in a run
+        self.state.tried.unknown_runs += result.valid == "unknown" and not is_excused
         with contextlib.suppress(StoreError):  # the user may have removed the test
             reached = situations(folder / store.HISTORY)
             for sentence in self.state.tried.add(folder, test.config.workload):

@@ -18,18 +18,17 @@ from typing import Any
 from capsize.errors import CapsizeError, Refused, StoreError, in_words
 from capsize.finding.time_limit import TIME_LIMIT, time_limit
 from capsize.history.suite_record import Result
-from capsize.hunt.doubts import Doubts, HuntTry
 from capsize.hunt.failures import Failures
 from capsize.hunt.search import GENERATION_SIZE, simulate_as_stored, simulate_batch
 from capsize.hunt.session import Hunt
 from capsize.hunt.triage import Repetition
+from capsize.run.further_tries import FurtherTries, Try
 from capsize.run.loop import Job, play
 from capsize.run.parallel_note import PARALLEL_NOTE, may_have_shared
 from capsize.run.result import TestResult
 from capsize.run.test import Test
 from capsize.run.trial import Trial, TrialResult
 from capsize.run.workers import Call, InProcess, Workers
-from capsize.run.workers.clusters import ClusterWorkers
 from capsize.test.interrupts import EndedEarly, Interruption
 from capsize.text.formatting import count
 
@@ -50,6 +49,13 @@ class NewTrials(Job[list[Trial] | int]):
     """A job that simulates the trials at these positions. It is given the trials, or the position of a batch."""
 
     positions: Sequence[int]
+
+
+@dataclass(slots=True, eq=False)
+class HuntTry(Try):
+    """A try of the test at a position of the hunt. A test that shrinking has made has no position."""
+
+    positions: Sequence[int] = ()
 
 
 HuntJob = HuntTry | NewTrials | Repetition
@@ -97,7 +103,9 @@ class _Supply:
         self._positions = itertools.filterfalse(set(hunt.finished).__contains__, itertools.count(self._processed))
         self._started = hunt.runs
         """The tests that count against the limit: all that have begun, except those that could not run."""
-        self._failures, self._doubts = Failures(hunt.log), Doubts()
+        self._failures = Failures(hunt.log)
+        self._further = FurtherTries[HuntTry](lambda result: bool(result.alarms) or result.is_open_stall)
+        """A hunt need not finish any test, so only its failures get further tries."""
         self._failed_at_s = -math.inf
         """When a job last could not run. One cause fails all jobs that ran then, so they count as one."""
         self._findings_first = self._has_announced_end = self._has_ended_workers = False
@@ -121,7 +129,7 @@ class _Supply:
             self._interruption.wait(min(self._failures.pause_s, self._limits.seconds - self._hunt.state.seconds))
             self._failures.pause_s = 0
         self._announce_end(running)
-        if self._interruption.by or (running and self._doubts.waiting):
+        if self._interruption.by or (running and self._further.waiting):
             return None
         with contextlib.suppress(EndedEarly):  # the first trials play scripts
             return self._choose_job(running, ending=self.end_reason() is not None)
@@ -129,8 +137,8 @@ class _Supply:
 
     def _choose_job(self, running: Sequence[HuntJob], *, ending: bool) -> HuntJob | None:
         hunt = self._hunt
-        if self._doubts.waiting:
-            return self._doubts.waiting.popleft()
+        if self._further.waiting:
+            return self._further.waiting.popleft()
         self._findings_first = not self._findings_first
         if ending or (self._findings_first and hunt.findings):
             busy = {job.hunted for job in running if isinstance(job, Repetition)}
@@ -175,13 +183,9 @@ class _Supply:
 
     def _weigh(self, job: HuntTry, result: TestResult) -> None:
         """Record the result of a try, unless it needs a further one."""
-        clusters = self._workers if isinstance(self._workers, ClusterWorkers) else None
-        foreign = frozenset[str]() if clusters is None else clusters.foreign_since(job.began_s)
-        settled = self._doubts.add(job, result, foreign)
-        if result.alarms and all(each.given is not job.given for each, _ in settled):
+        settled = self._further.add(job, result, self._workers)
+        if result.alarms and all(each is not job for each, _ in settled):
             self._hunt.log(f"confirm   {result.names[0]} showed beside other tests; playing that test again, alone")
-        if self._doubts.shared and clusters is not None:
-            clusters.stay_alone(f"all clusters use {min(self._doubts.shared)}")
         self._record(settled)
 
     def _record(self, settled: Iterable[tuple[HuntTry, TestResult]]) -> None:
@@ -193,13 +197,15 @@ class _Supply:
 
     def close(self) -> None:
         """Record the failures that got no further try."""
-        self._record(self._doubts.give_up())
+        self._record(self._further.give_up())
 
     def _result_of(self, job: HuntJob, future: Future[Any]) -> Any:
         """Return the result of a job; None if it could not run."""
         try:
             result = future.result()
             if isinstance(job, HuntTry) and result.finished is None:
+                if job.given.scenario is not None and result.result == Result.SKIPPED:  # the servers rule it out
+                    return None
                 raise Refused(result.reason)
         except EndedEarly:
             return None
@@ -229,9 +235,10 @@ class _Supply:
         if self._has_new_run:
             self._has_new_run = False
             oldest_s = min((job.began_s for job in running), default=math.inf)
+            doubted = (each.played.finished for job in self._further.waiting for each in job.tries)
             hunt.folder.remove_old_runs(
                 self._limits.disk_bytes,
-                keep=hunt.triage.evidence | self._doubts.evidence,
+                keep=hunt.triage.evidence | {finished.folder.name for finished in doubted if finished is not None},
                 busy_since_s=oldest_s - now_s + time.time() - FILE_TIME_STEP_S,
                 starting=max(0, self._workers.size - len(running)),
             )

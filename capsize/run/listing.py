@@ -19,6 +19,7 @@ from capsize.nemesis.faults import choose
 from capsize.nemesis.faults.skip_time import SkipTime
 from capsize.nemesis.part_coverage import PartCoverage, Play, cost
 from capsize.nemesis.scenario import SCENARIOS, Scenario, built_in_scenario
+from capsize.run.generator.condition_pairs import remaining_names, turn_of
 from capsize.run.generator.space import Space, only_quorum
 from capsize.run.generator.turns import GENERATED, WITH_GENERATED, TestGenerator
 from capsize.run.test import AGED, DEADLINES, LIBRARY, LONG_S, RANDOM, STATE, Test, seed_for
@@ -96,15 +97,27 @@ class Listing:
 
     def extra_tests(self) -> Iterator[Test]:
         """Yield the tests of --for: those of a hunt, with the run's workload."""
+        generated, remaining = self._generated_tests(), self.remaining_tests()
+        for number in itertools.count():
+            yield test if isinstance(test := turn_of(number, remaining), Test) else next(generated)
+
+    def _generated_tests(self) -> Iterator[Test]:
         assert self._backend is not None
-        yield from TestGenerator(Space.of_run(self.config, self._backend), self._backend).tests(self.config.seed)
+        return TestGenerator(Space.of_run(self.config, self._backend), self._backend).tests(self.config.seed)
+
+    def remaining_tests(self) -> list[Test]:
+        """Return the possible tests for the pairs of scenario and condition that a default run lacks."""
+        if self.config.conditions or self.config.then:
+            return []
+        tests = filter(None, map(self.extra_test, remaining_names(self.config.seed)))
+        return [replace(test, is_extra=True) for test in tests if test.obstacle is None]
 
     def extra_test(self, name: str) -> Test | None:
         """Return the test of --for that has this name, or else that of any scenario under any conditions."""
         if not self.config.has_default_faults:
             return None
         if match := re.fullmatch(rf"(?:{GENERATED}|{AGED}|{RANDOM})#(\d{{1,5}})", name):
-            early = itertools.islice(self.extra_tests(), int(match[1]) * len(WITH_GENERATED))
+            early = itertools.islice(self._generated_tests(), int(match[1]) * len(WITH_GENERATED))
             return next((test for test in early if test.name == name), None)
         word, conditions = split_name(name.casefold().partition("#")[0])
         with suppress(UsageError):  # the name may be a pattern

@@ -6,9 +6,10 @@ from pathlib import Path
 
 from capsize.analysis.ignoring import Ignored
 from capsize.analysis.scenario_results import ScenarioResult
+from capsize.checker.liveness import progress
 from capsize.history.suite_record import Result
 from capsize.history.verdict import Validity
-from capsize.run.alarms import Alarms
+from capsize.run.alarms import Alarms, any_succeeded
 from capsize.test.runner import Finished
 
 
@@ -51,6 +52,15 @@ class TestResult(Alarms):
             return False
         is_valid = self.finished is not None and self.finished.verdict.valid is True
         return True if is_valid and self.result != Result.UNKNOWN else "unknown"
+
+    @property
+    def is_open_stall(self) -> bool:
+        """Whether the result is unknown because of a stall that its test could not prove, or did not repeat."""
+        if self.result != Result.UNKNOWN or self.finished is None:
+            return False
+        verdict = self.finished.verdict
+        is_unconfirmed = verdict.valid is False and any_succeeded(verdict)
+        return is_unconfirmed or progress.OPEN_STALL in verdict.figures.get(progress.NAME, ())
 
     def in_store(self, root: Path) -> TestResult:
         """Return the result after its folder was copied from a worker's store into the one at `root`."""

@@ -3,6 +3,7 @@
 import json
 import shlex
 from contextlib import nullcontext
+from dataclasses import replace
 from itertools import combinations, islice
 from pathlib import Path
 
@@ -343,8 +344,8 @@ def test_the_later_runs_of_a_campaign_share_the_scenarios_and_continue_the_gener
 def test_further_tests_are_those_of_a_hunt_and_can_be_selected() -> None:
     extra = list(islice(listing().extra_tests(), 20))
     assert len({test.name for test in extra} - listed().keys()) == 20
-    assert {test.name.partition("#")[0] for test in extra} == {"generated", "aged", "random"}
-    assert [listing().extra_test(test.name) for test in extra[6:9]] == extra[6:9]
+    assert {test.name.partition("#")[0] for test in extra[::3]} == {"generated", "aged", "random"}
+    assert [replace(listing().extra_test(test.name), is_extra=True) for test in extra[16:]] == extra[16:]
 
 
 @pytest.mark.parametrize(("limit_s", "share_s"), [(20, 20), (40, 30)])

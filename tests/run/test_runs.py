@@ -155,11 +155,12 @@ def test_the_users_limit_excuses_what_it_cuts_off_and_next_plays_the_rest(capsiz
     assert "--time-limit" not in lines[-1]
 
 
-def test_a_longer_run_goes_on_with_generated_tests(capsize, monkeypatch):
+def test_a_longer_run_goes_on_with_generated_tests_and_further_conditions(capsize, monkeypatch):
     tests = ScriptedTests(monkeypatch)
     monkeypatch.setattr("capsize.run.supply.Suite.seconds", property(lambda suite: float(len(tests.tries))))
-    assert capsize("run -k restart --for 5s")[0] == 0
-    assert list(tests.tries) == ["restart", "generated#2", "aged#2", "generated#3", "random#2"]
+    assert capsize("run -k restart --for 8s")[0] == 0
+    names = [None if "+" in name else name for name in tests.tries]
+    assert names == ["restart", "generated#2", None, None, "aged#2", None, None, "generated#3"]
 
 
 def test_ctrl_c_keeps_the_finished_tests_and_is_not_valid(capsize, monkeypatch, tmp_path):
@@ -393,8 +394,12 @@ def test_the_further_tests_of_a_longer_run_can_be_played_again(capsize, monkeypa
     tests = ScriptedTests(monkeypatch, usual="lost-write")
     tests.script["restart"] = ["passed"]
     monkeypatch.setattr("capsize.run.supply.Suite.seconds", property(lambda suite: float(len(suite.order))))
-    _, generated, aged = json.loads(capsize("run -k restart --for 3s --json")[1][0])["tests"]
-    assert results(capsize("run --last-failed --json")[1]) == {generated["name"]: "failed", "aged#2": "failed"}
+    _, *further = json.loads(capsize("run -k restart --for 5s --json")[1][0])["tests"]
+    assert results(capsize("run --last-failed --json")[1]) == {row["name"]: "failed" for row in further}
+    first, second = tests.tries[further[1]["name"]]
+    assert first["config"].conditions
+    assert first["config"].command() == second["config"].command()
+    aged = further[-1]
     (again,) = json.loads(capsize(f"{aged['repeat'].removeprefix('capsize ')} --json")[1][0])["tests"]
     assert (again["name"], again["seed"]) == ("aged#2", aged["seed"])
 

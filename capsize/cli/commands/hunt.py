@@ -11,6 +11,7 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import fields, replace
 from datetime import timedelta
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -35,7 +36,9 @@ from capsize.report.serve.disk_pages import write_index
 from capsize.report.stored_run import StoredRun
 from capsize.run.generator.space import Space
 from capsize.run.generator.turns import TestGenerator
+from capsize.run.listing import Listing
 from capsize.run.playing import PlayTest
+from capsize.run.test import Test
 from capsize.run.testbeds.library import library_for_hunt
 from capsize.run.testbeds.simulated import DEPENDS_ON_IDS, SimulatedCore, simulated_testbed
 from capsize.run.workers import open_workers
@@ -133,6 +136,7 @@ def hunt(
             seed=config.seed,
             asked=asked,
             generator=generator,
+            remaining=partial(_remaining_tests, generator),
             task=PlayTest(store, ignore=tuple(ignore)),
             argv=sys.argv,
             log=progress.log,
@@ -196,6 +200,13 @@ def _generator(config: RunConfig, log: Callable[[str], object]) -> TestGenerator
         log(left_out_line(reason))
     log(backend_line(why))
     return TestGenerator(space, backend)
+
+
+def _remaining_tests(generator: TestGenerator | None, seed: int) -> list[Test]:
+    """Return the tests under conditions. A hunt that is continued has its own seed."""
+    if generator is None:
+        return []
+    return Listing(replace(generator.space.base, seed=seed), generator.backend).remaining_tests()
 
 
 def _simulator(

@@ -32,7 +32,7 @@ class TestGenerator:
     __test__ = False  # for pytest
 
     def __init__(self, space: Space, backend: Backend) -> None:
-        self.space, self.scenarios = space, ScenarioTests.of(space, backend)
+        self.space, self.backend, self.scenarios = space, backend, ScenarioTests.of(space, backend)
 
     def test(self, seed: int, number: int, tried: Tried, running: Collection[Test] = ()) -> Test:
         """Return test `number` of the hunt with this seed. It aims at what neither `tried` nor `running` covers."""
