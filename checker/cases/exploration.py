@@ -1,5 +1,6 @@
 """The cases of a class, and the scripts with which each case meets each event."""
 
+import threading
 from collections import Counter
 from collections.abc import Hashable
 from dataclasses import replace
@@ -20,6 +21,9 @@ MAX_PAIR_TRIES = 4
 PAIR_BUDGET = 1_000_000
 """In the units of `Machine.cost`. After it, only cases that have no rival yet are tried."""
 VISIBILITY_BUDGET = 200_000
+
+_exploring = threading.RLock()
+"""A scenario fills its objects in several threads, and each would repeat the search."""
 
 
 class Exploration:
@@ -141,7 +145,8 @@ def _name_cases(cases: set[Case], methods: list[str]) -> dict[Case, str]:
 
 def explore(definition: Definition, skipped: frozenset[str] = frozenset()) -> Exploration:
     """Return the cases and scripts of a class, without the operations in `skipped`. Raises SpecError."""
-    return once_per_call(_explore, (definition, skipped))
+    with _exploring:
+        return once_per_call(_explore, (definition, skipped))
 
 
 def _explore(given: tuple[Definition, frozenset[str]]) -> Exploration:

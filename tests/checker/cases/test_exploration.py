@@ -1,6 +1,7 @@
 """The cases of a class, and the scripts that reach them."""
 
 import itertools
+from concurrent.futures import ThreadPoolExecutor
 from random import Random
 
 import pytest
@@ -191,3 +192,12 @@ def test_a_state_that_is_visited_twice_keeps_the_successors_of_both_visits():
     search._visit(dry_run.start, [dry_run.successors(acquired)[0]])
     search._visit(dry_run.start)
     assert {after.cases[-1] for after in search.states[dry_run.start]} == search.cases
+
+
+def test_threads_that_ask_at_once_share_one_search():
+    class Another(Queue):
+        pass
+
+    with ThreadPoolExecutor(3) as pool:
+        first, *others = pool.map(explore, [Definition.of(Another)] * 3)
+    assert all(other is first for other in others)
