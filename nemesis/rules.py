@@ -57,15 +57,6 @@ def rules_of(test_name: str) -> tuple[Rule, ...]:
     return tuple(rule for rule in RULES if test_name in rule.tests)
 
 
-def rule_of(test_name: str, anomaly: str | None) -> Rule | None:
-    """Return the one rule to name beside a test. Of several, a stale read points to that on reads.
-
-    >>> [rule_of("old-leader:cut-off", anomaly).area for anomaly in ("stale-read", "lost-write")]
-    ['reads', 'replication']
-    """
-    return min(rules_of(test_name), key=lambda rule: (rule.area == "reads") != (anomaly == "stale-read"), default=None)
-
-
 BY_OPERATOR = "It needs an operator's step, which no default run takes."
 TRANSACTIONS = "It needs a workload with transactions."
 

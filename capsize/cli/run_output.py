@@ -39,8 +39,8 @@ class RunOutput(Progress):
         """Whether the progress has a line for each test, right above the verdict."""
 
     def test_failed(self, row: ResultRow, test: Finished) -> None:
-        if not self._as_json and row.anomaly not in self._shown:
-            self._shown.add(row.anomaly)
+        if not self._as_json and row.failure not in self._shown:
+            self._shown.add(row.failure)
             notes = [*wrapped("  test    ", row.name), *wrapped("  rule    ", row.rule or "")]
             notes += wrapped("  ignored ", str(row.anomaly) if row.result == Result.IGNORED else "")
             self.answer_and_go_on(f"{_screen(test, notes)}\n")

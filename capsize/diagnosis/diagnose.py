@@ -11,6 +11,7 @@ from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from capsize.checker.cluster.expectations import is_timeout
 from capsize.diagnosis.cause import describe_cause
 from capsize.diagnosis.cause.members import describe_members
 from capsize.diagnosis.cause.stopped import describe_stopped_nodes
@@ -162,8 +163,8 @@ class _Parts:
                     yield from explain_wrong_total(anomaly, self.traces.history)
 
     def unavailability(self) -> Iterator[Diagnosis]:
-        has_stall = any("stall" in anomaly.details for anomaly in self.verdict.anomalies)  # it has these facts itself
-        if self.liveness_is_broken and not has_stall:
+        has_facts = any("stall" in anomaly.details or is_timeout(anomaly) for anomaly in self.verdict.anomalies)
+        if self.liveness_is_broken and not has_facts:
             from capsize.diagnosis.unavailability import describe_unavailability
 
             yield from describe_unavailability(self.traces.history, self.nodes)

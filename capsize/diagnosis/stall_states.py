@@ -42,6 +42,23 @@ def stalled_nodes(anomaly: Anomaly) -> list[str]:
     return list(named or details.child("told").child("behind"))
 
 
+def describe_circumstances(anomaly: Anomaly) -> str | None:
+    """Return the kinds of faults around a stall, and whether a node led; None for other anomalies.
+
+    Many bugs end in the same stall, and these facts tell them apart: "during kill, without a leader".
+    """
+    stall = JsonObject(anomaly.details).child("stall")
+    parts: list[str] = []
+    if kinds := sorted(stall.texts("faults")):
+        parts.append(f"during {joined(kinds)}")
+    elif after := stall.text("after"):
+        parts.append(f"after {after}")
+    standing = stall.child("standing")
+    if roles := {standing.child(node).text("role") for node in standing} - {""}:
+        parts.append("with a leader" if "leader" in roles else "without a leader")
+    return ", ".join(parts) or None
+
+
 def end_of_stall_ns(timeline: Timeline, anomaly: Anomaly) -> int:
     """Return when the stall was last seen."""
     compared_ns = max((line.time_ns for line in timeline.lines("replicas")[:1]), default=0)

@@ -8,6 +8,7 @@ import numpy as np
 
 from capsize.diagnosis.kinds import line
 from capsize.history.cluster.timeline import Timeline, names
+from capsize.history.cluster.unhealed import has_stayed, unhealed_faults
 from capsize.history.columns import OK, History
 from capsize.history.operation import Operation
 from capsize.history.verdict import Diagnosis
@@ -17,6 +18,8 @@ from capsize.trace.node_timeline import NodeTimeline
 
 MAX_UNANSWERED = 4
 """Unanswered operations that are named beside the last response."""
+LONG_PAUSE_NS = 2 * 10**9
+"""If clients sent nothing for this long, the time of the last answer does not say when the cluster stopped."""
 
 
 def describe_unavailability(history: History, nodes: Sequence[NodeTimeline]) -> Iterator[Diagnosis]:
@@ -40,7 +43,12 @@ def _last_answer(last: int | None, history: History) -> str:
     op = history[last]
     by, term = op.meta.get("served_by") or op.node, op.meta.get("term")
     where = f", by {visible(str(by))}{'' if term is None else f' in term {term}'}" if by else ""
-    return f"The last answer was given at {seconds(op.return_ns)} to p{op.process} (#{last}{where})."
+    answer = f"The last answer was given at {seconds(op.return_ns)} to p{op.process} (#{last}{where})"
+    calls_ns, answered_ns = history.columns.call_ns, op.return_ns or 0
+    next_ns = int(calls_ns[calls_ns > answered_ns].min(initial=history.last_ns))
+    if next_ns - answered_ns < LONG_PAUSE_NS:
+        return f"{answer}."
+    return f"{answer}; clients then sent no operation until {seconds(next_ns)}."
 
 
 def _requests_since(last: int | None, unanswered: Sequence[Operation]) -> str:
@@ -53,23 +61,20 @@ def _requests_since(last: int | None, unanswered: Sequence[Operation]) -> str:
 
 
 def _last_fault(history: History) -> str:
-    landed = Timeline.of(history).landed()
+    timeline = Timeline.of(history)
+    landed = [fault for fault in timeline.faults.values() if fault.step is None and (fault.landed or fault.recorded)]
     if not landed:
         return "No fault had landed."
-    last = max(landed, key=lambda fault: fault.end_ns or fault.start_ns)
+    last = max(landed, key=lambda fault: fault.start_ns)
     on = ", ".join(last.targets) or "the cluster"
-    recover_ns = Timeline.of(history).began_ns("recover")
+    recover_ns, heal_ns = timeline.began_ns("recover"), last.time_ns("heal")
     is_final = recover_ns is not None and last.start_ns > recover_ns
     healed = "until the end of the run" if is_final else "never confirmed as healed"
-    healed = healed if last.end_ns is None else f"healed at {seconds(last.end_ns)}"
+    healed = healed if heal_ns is None or has_stayed(last) else f"healed at {seconds(heal_ns)}"
     which = "all earlier" if is_final else "all"
     all_healed = "" if recover_ns is None else f"; {which} faults were healed by {seconds(recover_ns)}"
-    faults = Timeline.of(history).faults.values()
-    earlier = (fault for fault in faults if fault.step is None and fault.landed and fault.start_ns <= (recover_ns or 0))
-    left = [fault for fault in earlier if fault.healed is False or (fault.facts.fewer_members and not fault.healed)]
-    if left:
-        stayed = joined([f"{fault.name} of {', '.join(fault.targets) or 'the cluster'}" for fault in left])
-        all_healed = f"; not confirmed as healed: {stayed}"
+    if stayed := unhealed_faults(timeline, recover_ns or 0):
+        all_healed = f"; not confirmed as healed: {joined(stayed)}"
     return f"The last fault was {last.name} of {on}, from {seconds(last.start_ns)}, {healed}{all_healed}."
 
 

@@ -44,10 +44,10 @@ class ResultRow:
     """Relative to the store."""
     operations: int = 0
     anomaly: str | None = None
-    """The name of its failure, as --ignore takes it. Failures with the same name are grouped."""
+    """The name of its failure, as --ignore takes it."""
     known_bug: str | None = None
     rule: str | None = None
-    """The rule of Raft that it tests, in one sentence."""
+    """The rule of Raft that its failure breaks; without a failure, the one that it tests."""
     seed: int | None = None
     repeat: str | None = None
     other_tries: tuple[str, ...] = ()
@@ -56,6 +56,19 @@ class ResultRow:
     """How many of the other tries only missed their state."""
     skipped_conditions: Mapping[str, Any] = field(default_factory=dict[str, Any])
     """Each condition that the server could not take, with the reason."""
+    effect: str | None = None
+    """The anomaly that its report opens with, if that is what clients saw of `anomaly`."""
+    circumstances: str | None = None
+    """Of a stall, the facts that tell it from the stalls of other bugs."""
+    conditions: str | None = None
+    """Completes "played …"."""
+
+    @property
+    def failure(self) -> str | None:
+        """What went wrong. Tests with the same failure are grouped, and share a screen."""
+        if self.anomaly is not None and self.known_bug is not None:
+            return f"{self.anomaly} (the known bug {self.known_bug})"
+        return self.anomaly and " ".join(filter(None, [self.anomaly, self.circumstances]))
 
     @classmethod
     def from_json(cls, row: JsonObject) -> ResultRow:
@@ -113,11 +126,11 @@ class SuiteRecord:
         return True if self.exit_code == 0 else "unknown"
 
     def failures(self) -> dict[str, list[ResultRow]]:
-        """Return the failed tests by what went wrong."""
+        """Return the failed tests by what went wrong. The test that gives the verdict comes first."""
         groups: dict[str, list[ResultRow]] = {}
-        for row in self.tests:
-            if row.anomaly is not None:
-                groups.setdefault(row.anomaly, []).append(row)
+        for row in sorted(self.tests, key=lambda row: row.folder != self.folder):
+            if row.failure is not None:
+                groups.setdefault(row.failure, []).append(row)
         return groups
 
     def write(self, root: Path) -> None:

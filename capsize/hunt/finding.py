@@ -15,12 +15,13 @@ from capsize.analysis.ignoring import finding_name
 from capsize.credentials import with_secrets
 from capsize.diagnosis.catalog import anomaly_name, meaning_of_finding
 from capsize.finding.file import FILE, Finding
-from capsize.finding.issue import issue_of, open_report_with
+from capsize.finding.issue import issue_of
 from capsize.finding.rate import Tally
 from capsize.finding.reproducer import SimulatedReproducer
 from capsize.finding.sources import read_finding
 from capsize.history import store
 from capsize.history.records import Record, read_fields, write_fields
+from capsize.report.opening import open_report_with
 from capsize.report.stored_run import StoredRun
 from capsize.run.trial import TRIAL
 from capsize.text.formatting import count, visible

@@ -18,6 +18,7 @@ WORDS = {
     Outcome.WITHOUT_EVIDENCE: "played",
     Outcome.MISSED: "missed",
 }
+UNPROVEN = (Outcome.WITHOUT_EVIDENCE, Outcome.MISSED)
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,6 +56,15 @@ def checklist(verdict: Verdict) -> list[Row]:
         )
         for result in results_of(verdict)
     ]
+
+
+def unproven_result(verdict: Verdict) -> str | None:
+    """Return "skipped", "missed" or "played" for a test whose history is valid, but that has not passed."""
+    rows = checklist(verdict)
+    if verdict.valid is not True or any(row.result.outcome not in UNPROVEN for row in rows):
+        return None
+    is_several = len(rows) > 1 and any(row.result.outcome == Outcome.WITHOUT_EVIDENCE for row in rows)
+    return rows[0].word if rows and not is_several else None
 
 
 def _remark(result: ScenarioResult) -> str:

@@ -90,6 +90,10 @@ def _text(
     lines = [f"# {inline(system)}: {inline(visible(summary.headline, 300))}"]
     if body := textwrap.dedent("\n".join(body_lines(replace(summary, known=()), MAX_UNFOLDED_LINES))):
         lines += ["", *code_block(body)]
+    if summary.rule is not None:
+        lines += ["", f"The rule: {inline(summary.rule)}"]
+    if stored.conditions is not None:
+        lines += ["", f"The test was played {inline(stored.conditions)}."]
     lines += _known_bugs(stored.root_cause.order)
     if summary.example is not None:
         if last_lines := several_lines(summary.example.details.get("last_lines")):

@@ -369,8 +369,8 @@ def _fault_text(fault: RecordedFault, suspects: Collection[str], is_timed: bool)
     # Another tool's action whose end capsize does not recognise is stored as a moment, but it may have lasted.
     is_open = fault.recorded and fault.facts.layer is None
     if heal_ns is None or not is_timed or is_open or fault.facts.layer == "request":
-        return fault.name
-    name = "disturbed messages" if fault.facts.layer == "messages" else fault.name
+        return fault.label
+    name = "disturbed messages" if fault.facts.layer == "messages" else fault.label
     in_steps = _restarts(fault) and fault.facts.state != "down"
     return f"{name}{', with restarts' if in_steps else ''} until {seconds(heal_ns)}"
 

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from capsize.errors import StoreError
+from capsize.history.cluster.conditions import played_conditions
 from capsize.history.json_object import JsonObject
 from capsize.history.migrations.runs import is_further_cluster, other_clusters
 from capsize.history.migrations.verdicts import read_verdict
@@ -15,12 +16,15 @@ from capsize.history.store import RUN, VERDICT
 from capsize.history.verdict import Verdict, validity_name
 from capsize.history.versions import check_version
 from capsize.text.formatting import visible
+from capsize.text.joining import joined
 
 if TYPE_CHECKING:
     from capsize.diagnosis.root_cause import RootCause
 
 FINDING = "finding"
 """The key in run.json for the anomaly that the report opens with, such as the finding that the run was kept for."""
+PYTEST = "pytest"
+"""The key in run.json for the id of the pytest test that the run belongs to."""
 Files = Callable[[str], bytes]
 """Returns the content of a run's file, by its name. Raises OSError."""
 
@@ -65,6 +69,18 @@ class StoredRun:
     def state(self) -> str:
         """Its word in a list of runs: that of its verdict, "not judged" or "unreadable"."""
         return "unreadable" if self.problems else self.word or "not judged"
+
+    @property
+    def conditions(self) -> str | None:
+        """The conditions that its test has applied, in words that complete "played …"."""
+        try:
+            applied = [each for each in played_conditions(self.facts) if each.skipped is None]
+        except AttributeError, LookupError, TypeError:  # run.json is damaged
+            return None
+        words = ", ".join(str(each.says) for each in applied)
+        if needed := [str(each.says) for each in applied if each.is_needed]:
+            words += f"; it fails only {joined(needed)}"
+        return visible(words, 600) or None
 
     @property
     def is_simulated(self) -> bool:

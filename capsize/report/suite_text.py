@@ -48,8 +48,8 @@ def headline(record: SuiteRecord) -> str:
 
 
 def failure_name(row: ResultRow) -> str:
-    """Return what went wrong in a failed test."""
-    return f"{row.anomaly}{'' if row.known_bug is None else f' (the known bug {row.known_bug})'}"
+    """Return what went wrong in a failed test. It begins with the anomaly that the test's screen begins with."""
+    return " and ".join(filter(None, [row.effect, row.failure]))
 
 
 def row_lines(row: ResultRow, max_lines: int | None = None) -> list[str]:

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from capsize.checker.cluster.expectations import is_expectation
+from capsize.checker.cluster.expectations import is_expectation, is_timeout
 from capsize.checker.liveness.stall import STALLS
 from capsize.diagnosis.answering_node import AnsweringNodes
 from capsize.diagnosis.catalog import meaning_of
@@ -28,7 +28,7 @@ from capsize.diagnosis.root_cause import first_sentence
 from capsize.diagnosis.root_cause.answers import SEEN, failed_assertion
 from capsize.diagnosis.root_cause.consequences import DISKS, STOPPED, is_symptom
 from capsize.diagnosis.stall_states import describe_recorded_states, describe_states, is_stall, stalled_nodes
-from capsize.diagnosis.suspect_scenarios import with_time
+from capsize.diagnosis.suspect_scenarios import shown_ns, with_time
 from capsize.history.cluster.by_group import focused
 from capsize.history.cluster.crash_points import crashes_of
 from capsize.history.cluster.timeline import Timeline
@@ -38,8 +38,9 @@ from capsize.history.imported import is_imported
 from capsize.history.json_object import JsonObject
 from capsize.history.store import HISTORY, MEMBERS
 from capsize.history.verdict import Anomaly, Axis, Diagnosis, facts_of
+from capsize.report.checklist import scenarios_played
 from capsize.report.client_text import early_failure_caveat
-from capsize.report.rows import MAX_OPERATIONS, Rank, Row, is_outage, most_needed, rows_of, wrong_nodes
+from capsize.report.rows import Rank, Row, is_outage, most_needed, rows_of, wrong_nodes
 from capsize.report.stored_run import FINDING, StoredRun
 from capsize.report.story_rows import progress_rows, repeated_query, story_rows
 from capsize.trace.clocks.origin import recorded_origin_ns
@@ -49,7 +50,6 @@ from capsize.trace.seeking_reader import Traces, open_traces
 
 log = logging.getLogger(__name__)
 MAX_ROWS = 8
-MAX_PLAIN_VALUE = 24
 MAX_WHOLE_LIST = 48
 NOT_OBSERVED = ("cause", "other-cause", "no-cause", "cause-log", "crash-time", "group")
 """Lines of the diagnosis that other fields of a summary replace."""
@@ -68,7 +68,7 @@ class Summary:
     headline: str
     example: Anomaly | None = None
     proof: str | None = None
-    """A sentence about the example, unless its rows speak for themselves."""
+    """A sentence about the example; for a wrong answer, with what was expected."""
     all_rows: tuple[Row, ...] = ()
     max_rows: int = MAX_ROWS
     reasons: tuple[str, ...] = ()
@@ -92,6 +92,8 @@ class Summary:
     """The scenario, and what had happened to the nodes since the key was last right."""
     states: tuple[str, ...] = ()
     """Where the nodes stood at the end of a stall, or when an expectation failed."""
+    rule: str | None = None
+    """The rule of Raft that the failure of a real test breaks."""
 
     @property
     def rows(self) -> tuple[Row, ...]:
@@ -118,7 +120,7 @@ def summarize(
         summary = replace(summary, caveat=describe_caveat(history, summary.example, is_simulated=run.is_simulated))
         if suspect := early_failure_caveat(run.verdict, run.facts, history):
             summary = replace(summary, caveat="; ".join(filter(None, [suspect, summary.caveat])))
-        summary = _with_group(summary, run)
+        summary = _with_group(_with_rule(summary, run), run)
         history = summary.history
         if traces.history.group != history.group:
             traces = open_traces(folder, run.facts, history)
@@ -167,7 +169,8 @@ def _with_sentences(summary: Summary, run: StoredRun, traces: Traces) -> Summary
         further = (f"State before that answer: {assertion.text('state')}",)
     unknown = [each.name for each in order if not each.known_bug and (each.name != example.name or example.known_bug)]
     liveness = verdict.axes.get(Axis.LIVENESS)
-    if liveness and liveness.valid is False and not any(each.name in STOPPED or is_outage(each) for each in order):
+    is_named = any(each.name in STOPPED or is_outage(each) or is_timeout(each) for each in order)
+    if liveness and liveness.valid is False and not is_named:
         unknown += liveness.because[:1]
     return replace(
         summary,
@@ -178,6 +181,20 @@ def _with_sentences(summary: Summary, run: StoredRun, traces: Traces) -> Summary
         others=tuple(dict.fromkeys(unknown)),
         known=tuple(matches(order)),
     )
+
+
+def _with_rule(summary: Summary, run: StoredRun) -> Summary:
+    """Add the rule that the first problem breaks. Only a test that capsize has played is known to be about Raft."""
+    if "system" not in run.facts.child("config") or run.is_simulated:
+        return summary
+    from capsize.diagnosis.broken_rule import broken_rule  # checking a history does without the nemesis
+
+    lead = next(iter(run.root_cause.order), None)
+    at_ns = (None if lead is None else shown_ns(lead)) or summary.history.last_ns
+    faults = Timeline.of(summary.history).faults.values()
+    # Before its first fault, a scenario has arranged nothing that its rule is about.
+    is_arranged = any(fault.step is None and fault.start_ns <= at_ns for fault in faults)
+    return replace(summary, rule=broken_rule(lead, scenarios_played(run.verdict) if is_arranged else ()))
 
 
 def _assumed(run: StoredRun) -> JsonObject:
@@ -303,11 +320,7 @@ def _with_rows(
         return replace(summary, proof=None)
     if any(isinstance(op.result, tuple) and len(str(op.result)) > MAX_WHOLE_LIST for op in example.operations):
         return summary  # the rows may cut the very element that is wrong
-    is_plain = example.name in ("stale-read", "lost-write") and len(example.operations) <= MAX_OPERATIONS
-    is_plain &= all(
-        not isinstance(op.result, tuple) and len(str(op.result)) <= MAX_PLAIN_VALUE for op in example.operations
-    )
-    is_evident = (is_plain or example.name == "crashed") and any(row.is_wrong for row in rows)
+    is_evident = example.name == "crashed" and any(row.is_wrong for row in rows)
     return replace(summary, proof=None if is_evident else summary.proof, reasons=())
 
 

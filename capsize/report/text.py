@@ -13,6 +13,7 @@ from capsize.history.verdict import Anomaly, Axis, Verdict, validity_name
 from capsize.report.checked import checked
 from capsize.report.checklist import checklist_lines, has_played
 from capsize.report.client_text import client_lines
+from capsize.report.stored_run import StoredRun
 from capsize.report.survival_text import survival_notes
 from capsize.report.timers_text import timer_notes
 from capsize.text.formatting import count, terminal_line, visible
@@ -103,7 +104,10 @@ def render(
     `folder` has the run's files, and `run` is the content of its run.json. `notes` are further lines.
     """
     run = run or {}
-    ending = [*wrapped("  upgrade ", upgrade_text(verdict), 1 if verdict.valid is False else None), *notes]
+    stored = StoredRun.with_verdict(verdict, run)
+    ending = wrapped("  upgrade ", upgrade_text(verdict), 1 if verdict.valid is False else None)
+    notes = [*wrapped("  played  ", stored.conditions or ""), *notes]
+    ending += notes
     of_client = client_lines(verdict, run)
     ending += [*slow_probe_lines(verdict), *of_client]
     if report is not None:
@@ -111,13 +115,12 @@ def render(
     if next_step is not None or repeat is not None:
         ending.append(f"  repeat  {repeat}" if next_step is None else f"  next    {next_step}")
     if verdict.valid is False:
-        from capsize.report.stored_run import StoredRun
         from capsize.report.summary import summarize
         from capsize.report.summary_text import HEIGHT, failure_lines
 
-        summary = summarize(StoredRun.with_verdict(verdict, run), folder=folder)
+        summary = summarize(stored, folder=folder)
         facts = f"{workload} · seed {seed} · {count(operations_of(verdict), 'operation')}"
-        return "\n".join(failure_lines(summary, facts, ending, HEIGHT + len(of_client)))
+        return "\n".join(failure_lines(summary, facts, ending, HEIGHT + len(of_client) + len(notes)))
     lines = [headline(verdict, workload=workload, seed=seed), *(f"  {line}" for line in problems(verdict))]
     lines += wrapped("  checked ", checked(verdict)) if verdict.valid is True else []
     lines += checklist_lines(verdict)

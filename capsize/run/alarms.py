@@ -4,6 +4,7 @@ from collections.abc import Iterable
 
 from capsize.analysis.ignoring import DID_NOT_RECOVER, finding_name, first_ignored
 from capsize.analysis.simulation.health import NEVER
+from capsize.checker.cluster.expectations import is_timeout
 from capsize.diagnosis.catalog import anomaly_name
 from capsize.history.health_figures import HealthFigures
 from capsize.history.verdict import Axis, Verdict
@@ -36,7 +37,7 @@ def anomaly_names(verdict: Verdict) -> tuple[str, ...]:
     """
     checks = [finding_name(anomaly) for anomaly in verdict.anomalies]
     liveness = verdict.axes.get(Axis.LIVENESS)
-    is_named = any(anomaly.name == NEVER or "stall" in anomaly.details for anomaly in verdict.anomalies)
+    is_named = any(each.name == NEVER or "stall" in each.details or is_timeout(each) for each in verdict.anomalies)
     if liveness is not None and liveness.valid is False and not is_named:
         checks.append(DID_NOT_RECOVER)
     return tuple(dict.fromkeys(checks))

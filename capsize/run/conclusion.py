@@ -2,17 +2,22 @@
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
+from functools import lru_cache
 from pathlib import Path
 
 from capsize.analysis.scenario_results import FIGURE, Outcome, ScenarioResult, Unplayed, combine, figure_of
 from capsize.config import RunConfig
+from capsize.history.cluster.conditions import NO_EFFECT
 from capsize.history.json_object import JsonObject
 from capsize.history.suite_record import Result, ResultRow, SuiteRecord
 from capsize.history.verdict import Axis, Finding, Verdict, most_severe, most_severe_code
-from capsize.nemesis.rules import rule_of
+from capsize.nemesis.rules import rules_of
 from capsize.report.checked import checked
+from capsize.report.opening import opening_of
+from capsize.report.stored_run import StoredRun
 from capsize.report.suite_text import notes_of
 from capsize.report.text import operations_of
+from capsize.run.library import PREFIX
 from capsize.run.next_step import next_step
 from capsize.run.result import TestResult
 from capsize.run.supply import Entry, Suite
@@ -21,6 +26,7 @@ from capsize.test.plan.setup import LastCheck
 from capsize.test.runner import Finished
 
 CHECKER = "suite"
+MAX_CACHED = 10_000
 PASSES = (Result.PASSED, Result.IGNORED)
 
 
@@ -89,9 +95,9 @@ def record_so_far(suite: Suite) -> SuiteRecord:
 def row_of(entry: Entry, suite: Suite) -> ResultRow:
     """Return the row of a test in the record."""
     test, played, finished = entry.test, entry.played, entry.played.finished
-    rule = rule_of(test.scenario or "", played.anomaly)
+    rule = next(iter(rules_of(test.scenario or "")), None)
     others = dict(_other_tries(entry))
-    return ResultRow(
+    row = ResultRow(
         test.name,
         played.result,
         played.reason,
@@ -109,7 +115,26 @@ def row_of(entry: Entry, suite: Suite) -> ResultRow:
             for number, other in others.items()
         ),
         sum(other.result == Result.MISSED for other in others.values()),
+        dict(played.skipped_conditions),
     )
+    if finished is None:
+        return row
+    if test.config.conditions:
+        row = replace(row, conditions=_conditions_of(finished.folder.absolute()))
+    if played.anomaly is None:
+        return row
+    opening = _opening_of(finished.folder.absolute())
+    effect = None if opening.anomaly == played.anomaly.removeprefix(PREFIX) else opening.anomaly
+    return replace(row, reason=opening.sentence, rule=opening.rule, effect=effect, circumstances=opening.circumstances)
+
+
+# The record is made again after each test, and the folder of a test that has ended no longer changes.
+_opening_of = lru_cache(maxsize=MAX_CACHED)(opening_of)
+
+
+@lru_cache(maxsize=MAX_CACHED)
+def _conditions_of(folder: Path) -> str | None:
+    return StoredRun.read(folder).conditions
 
 
 def _other_tries(entry: Entry) -> Iterator[tuple[int, TestResult]]:
@@ -165,6 +190,11 @@ def _unmet_wishes(suite: Suite) -> Iterator[str]:
         # A cluster may show that the server has no such state. Other skips are for the user to remove.
         if all(each.result == Result.MISSED or each.finished is None for each in played):
             yield f"{name} was asked for, but {played[0].result}: {played[0].reason}"
+    for name in suite.config.condition_names:
+        having = [each.played for each in suite.entries.values() if name in each.test.config.condition_names]
+        if not any(each.result in (*PASSES, Result.PLAYED) and name not in each.skipped_conditions for each in having):
+            reason = next(filter(None, (each.skipped_conditions.get(name, each.reason) for each in having)), NO_EFFECT)
+            yield f"the condition {name} was asked for, but no test had it: {reason}"
     if selection.still_failed:
         names = ", ".join(selection.still_failed)
         yield f"{names} failed with other settings or another seed; run --last-failed again"

@@ -10,8 +10,10 @@ from typing import Protocol
 from capsize.errors import StoreError
 from capsize.history import store
 from capsize.history.suite_record import Result, SuiteRecord
+from capsize.report.opening import open_report_with
 from capsize.report.serve.disk_pages import write_index, write_run_page
 from capsize.run.conclusion import FinishedRun, conclude, deciding_entry, final_record, record_so_far
+from capsize.run.library import PREFIX
 from capsize.run.loop import play
 from capsize.run.parallel_note import PARALLEL_NOTE, may_have_shared
 from capsize.run.result import TestResult
@@ -107,6 +109,9 @@ class Runs:
         for line in played.lines:
             self._log_once(line)
         failed = played.finished if played.result == Result.FAILED else None
+        if failed is not None and played.ignored is not None and played.ignored.names:
+            with suppress(StoreError):  # the new failure comes before the ignored one
+                open_report_with(str(played.anomaly).removeprefix(PREFIX), failed.folder)
         if job.had_company and failed is not None and may_have_shared(failed.folder):
             self._log_once(PARALLEL_NOTE)
         if suite.ended_by is not None and suite.record.campaign is None and self._owners:

@@ -81,6 +81,7 @@ def capsize(request: pytest.FixtureRequest) -> Generator[ClusterUnderTest]:
     All operations of its clients are recorded, and checked when the test ends.
     """
     from capsize.errors import CapsizeError
+    from capsize.report.stored_run import PYTEST
     from capsize.testing.fixture import ClusterUnderTest
 
     cluster = None
@@ -88,6 +89,7 @@ def capsize(request: pytest.FixtureRequest) -> Generator[ClusterUnderTest]:
         try:
             config = _config(request)
             cluster = ClusterUnderTest(config, store_of(request.config), repeat=_repeat(request, config))
+            cluster.session.record.metadata[PYTEST] = request.node.nodeid
             cluster.open()
         except CapsizeError as error:
             stored = f"\n  stored in {cluster.folder}" if cluster is not None and cluster.folder.exists() else ""

@@ -6,7 +6,7 @@ from capsize.checker.checker import safety_verdict
 from capsize.checker.cluster.leaked_cuts import Leak, find_leak
 from capsize.history.cluster.timeline import Line, Timeline
 from capsize.history.json_object import JsonObject
-from capsize.history.verdict import Anomaly, Facts, Verdict, facts_of
+from capsize.history.verdict import Anomaly, Axis, Facts, Finding, Verdict, facts_of
 
 NAME = "expectations"
 EXPECTATION, EXPECTATION_FAILED = "expectation", "expectation-failed"
@@ -25,7 +25,15 @@ def check_expectations(timeline: Timeline) -> list[Verdict]:
     leak = find_leak(timeline)
     lines = (line for line in timeline.lines(EXPECTATION) if not _rests_on_leak(line, leak))
     anomalies = tuple(_anomaly(line, timeline) for line in lines)
+    if anomalies and all(map(is_timeout, anomalies)):
+        because = tuple(anomaly.because[0] for anomaly in anomalies)
+        return [Verdict(NAME, {Axis.LIVENESS: Finding(False, because)}, anomalies)]
     return [safety_verdict(NAME, anomalies)] if anomalies else []
+
+
+def is_timeout(anomaly: Anomaly) -> bool:
+    """Return whether an anomaly says only that a user's scenario has waited in vain. That breaks liveness."""
+    return anomaly.name == EXPECTATION_FAILED and IN_TIME in anomaly.details
 
 
 def _rests_on_leak(line: Line, leak: Leak | None) -> bool:

@@ -27,6 +27,7 @@ from capsize.checker.models.model import Model, typed
 from capsize.history.cluster.roster import Roster
 from capsize.history.cluster.script_lines import scripted_objects
 from capsize.history.cluster.timeline import SCENARIO, Line, RecordedFault, Timeline, names
+from capsize.history.cluster.unhealed import unhealed_faults
 from capsize.history.cluster.unused_disks import UNUSED_DISKS, found_no_disk_in_use
 from capsize.history.columns import OK, History
 from capsize.history.json_object import JsonObject
@@ -268,10 +269,12 @@ def _liveness(history: History, final: FinalReads, harness: Finding) -> Finding:
             return Finding("unknown", (f"no final read was answered after {joined(sorted(crashed))} had crashed",))
         gave_up = f"capsize gave up after {waited_s:.0f} s, before the limit of {limits.cluster_s:g} s"
         return Finding("unknown", (f"no final read was answered, but {gave_up}; raise --recovery-timeout",))
+    stayed = joined(unhealed_faults(timeline, timeline.began_ns("recover") or 0))
+    healed = f"everything but {stayed} was healed" if stayed else "everything was healed"
     if waited := timeline.phases.get("not-recovered"):
         within_s = waited.value.get("within_s", "?")
-        return Finding(False, (f"no node answered within {within_s} s after everything was healed",))
-    return Finding(False, ("no final read was answered although everything was healed",))
+        return Finding(False, (f"no node answered within {within_s} s after {healed}",))
+    return Finding(False, (f"no final read was answered although {healed}",))
 
 
 def _harness(history: History, timeline: Timeline, final: FinalReads) -> Finding:

@@ -156,7 +156,7 @@ def _wrong(answers: Mapping[str, Members], ordered: Members, open: Collection[st
 def _anomaly(
     name: str, kind: str, first: str, nodes: Collection[str], answers: Mapping[str, Members], line: JsonObject
 ) -> Anomaly:
-    because = (first, f"All faults were healed, and the answers stayed the same for {line.number('still_s') or 0:g} s.")
+    because = (first, f"At the end of the test, the answers stayed the same for {line.number('still_s') or 0:g} s.")
     events = tuple({"node": node, "ev": f"named {members}", "at_s": None} for node, members in sorted(answers.items()))
     details: dict[str, Any] = {"told": dict(line)}
     return Anomaly(name, because, events=events, details=details, facts=Facts(kind=kind, nodes=tuple(nodes)))

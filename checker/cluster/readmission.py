@@ -57,8 +57,8 @@ def _excuse(line: Mapping[str, Any], timeline: Timeline) -> str | None:
 def _anomaly(line: Mapping[str, Any]) -> Anomaly:
     node, leader = str(line["node"]), line.get("leader")
     because = (
-        f"The system refused to take back {node}, which had been removed from its members, although all faults were "
-        f"healed and {leader} was leader.",
+        f"The system refused to take back {node}, which had been removed from its members, although {leader} was "
+        "leader.",
         f"capsize repeated the request for {line.get('tried_s', 0):g} s. The last answer was: {line.get('error')}",
     )
     events = ({"node": node, "ev": "was removed, and not taken back", "at_s": None},)

@@ -99,7 +99,7 @@ def _behind(left: Mapping[str, Mapping[str, Any]], answers: Mapping[str, Any]) -
     still_s = min(each["still_s"] for each in left.values())
     because = (
         f"{joined(list(left))} {'lack' if len(left) > 1 else 'lacks'} changes that {joined(ahead) or 'other nodes'} "
-        f"{'holds' if len(ahead) == 1 else 'hold'}, and did not catch up after all faults were healed.",
+        f"{'holds' if len(ahead) == 1 else 'hold'}, and had not caught up by the end of the test.",
         f"After {answers['waited_s']:g} s, the data still ended on {ends}, and elsewhere at {farthest}. It had not "
         f"grown for {still_s:g} s: this is stuck, not slow.",
     )
@@ -143,7 +143,7 @@ def _diverged(at: int, groups: Sequence[Sequence[NodeDigest]], answers: Mapping[
     states = "; ".join(f"{nodes}: {digest}" for nodes, digest in zip(names, digests, strict=True))
     because = (
         f"{first}: {states}.",
-        "Their digests were taken after all faults were healed and the final reads were answered.",
+        "Their digests were taken at the end of the test, after the final reads were answered.",
     )
     events = [
         {"node": node, "ev": f"holds {digest} at {at}", "at_s": None} for alike in groups for node, digest in alike

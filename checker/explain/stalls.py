@@ -101,6 +101,8 @@ def _when(stall: Stall) -> str:
         return f"during {joined(list(stall.faults))}"
     if stall.others:
         return f"while {joined(list(stall.others))} {'was' if len(stall.others) == 1 else 'were'} out of service"
+    if stall.unhealed:
+        return f"with {joined(list(stall.unhealed))} not healed"
     return "after all faults were healed" if stall.name in (DID_NOT_RECOVER, LEFT_BEHIND) else "with all faults healed"
 
 

@@ -21,6 +21,7 @@ from capsize.checker.liveness.stall import DID_NOT_RECOVER, KEY_STALLED, LEFT_BE
 from capsize.checker.liveness.vitals import Vitals
 from capsize.history.cluster.roster import VOTERS
 from capsize.history.cluster.timeline import Timeline
+from capsize.history.cluster.unhealed import has_stayed, unhealed_faults
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from capsize.history.unknown_replies import may_be_answer
@@ -75,7 +76,8 @@ class Service:
     def with_facts(self, stall: Stall) -> Stall:
         """Return the stall with its errors, the nodes' last writes and statuses, and the fault before it."""
         stall = replace(stall, standing=Vitals(self.timeline, stall.start_ns, stall.end_ns).standing)
-        if fault := self.majorities.last_healed(stall.start_ns, stall.nodes):
+        stall = replace(stall, unhealed=tuple(unhealed_faults(self.timeline, stall.end_ns)) or None)
+        if (fault := self.majorities.last_healed(stall.start_ns, stall.nodes)) and not has_stayed(fault):
             stall = replace(stall, after=fault.name, after_ns=fault.over_ns)
         if stall.name in (LEFT_BEHIND, KEY_STALLED) or stall.operation is not None:  # other requests say nothing
             return stall

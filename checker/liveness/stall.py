@@ -15,7 +15,7 @@ STALLS = frozenset(
     {MAJORITY_STALLED, NODE_STALLED, DID_NOT_RECOVER, LEFT_BEHIND, READS_STALLED, KEY_STALLED, OPERATION_STALLED}
 )
 """The names of their anomalies."""
-OPTIONAL = ("after", "after_ns", "across", "key", "operation", "group", "setting")
+OPTIONAL = ("after", "after_ns", "across", "key", "operation", "group", "setting", "unhealed")
 """The facts that JSON has only if they are known."""
 MAX_ERRORS, MAX_ERROR_LENGTH = 3, 120
 
@@ -65,6 +65,8 @@ class Stall:
     """The attribute or option that lengthens the limit."""
     assumes: tuple[str, ...] = ()
     """Each `Assumption` on which its proof rests."""
+    unhealed: tuple[str, ...] | None = None
+    """The faults that were not healed at its end."""
 
     @property
     def seconds(self) -> float:

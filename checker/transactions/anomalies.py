@@ -29,7 +29,7 @@ HEADLINES: Mapping[str, str] = {
     "causal-violation": "A transaction knew of a write, but read an older version.",
     NO_ORDER: "No order of the writes explains every read.",
     "future-read": "A transaction saw a write that had not happened yet.",
-    v.LOST_WRITE: "An acknowledged write is missing after all faults were healed; every isolation level forbids that.",
+    v.LOST_WRITE: "An acknowledged write is missing at the end of the test; every isolation level forbids that.",
     v.GARBAGE: "A transaction read a value that was never written.",
     v.DUPLICATE: "An element that was appended once is in the list twice.",
     v.ABORTED: "A transaction saw a write of a failed transaction.",

@@ -16,6 +16,7 @@ import re
 from pathlib import Path
 
 import pytest
+from page_claims import false_claims
 
 from capsize.history.verdict import Verdict
 from capsize.raft.mutants import catalogue
@@ -95,6 +96,7 @@ def test_a_stored_trial_gives_the_same_result(name, tmp_path) -> None:
     testbed.keep(read_trial(stored), tmp_path / "run", "capsize simulate")
     actual = described(tmp_path / "run")
     assert f"== verdict\n{name == CLEAN}\n" in actual
+    assert false_claims(tmp_path / "run", actual) == []
     if WRITE:
         expected.write_text(actual)
     assert actual == expected.read_text()

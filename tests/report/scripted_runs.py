@@ -1,6 +1,7 @@
 """Stores with whole runs of three tests, made by the command line without clusters."""
 
 import shlex
+from dataclasses import replace
 
 import pytest
 from scripted_tests import ScriptedTests
@@ -13,11 +14,24 @@ from capsize.test.output.results import write_reports
 HOSTILE = "<script>alert(1)</script>\u202e'\" onload=x"
 
 
-def play(root, words, script=None, before=lambda name: None):
-    """Return the exit code of a command. `before` is called with the name of each test that begins."""
+def play(root, words, script=None, before=lambda name: None, change=None):
+    """Return the exit code of a command. `before` is called with the name of each test that begins.
+
+    `change` gets the name of each test that has ended, and that test. It returns the verdict, and reports are written.
+    """
+
+    def changed(config, root, setup, **more):
+        finished = tests(config, root, setup, **more)
+        verdict = change(setup.name, finished)
+        store.write_json(finished.folder / store.VERDICT, verdict.to_json())
+        return replace(finished, verdict=verdict, report=write_reports(finished.folder, print))
+
     with pytest.MonkeyPatch.context() as patch:
         patch.delenv("GITHUB_STEP_SUMMARY", raising=False)
-        ScriptedTests(patch, script).before = before
+        tests = ScriptedTests(patch, script)
+        tests.before = before
+        if change is not None:
+            patch.setattr("capsize.run.playing.run", changed)
         patch.setattr("capsize.run.runs.write_reports", write_reports)
         words += " --faults restart,lost-tail,second-term --backend local --disk plain --workers 1"
         return invoke([*shlex.split(words), "--store", str(root)])

@@ -148,6 +148,9 @@ def test_a_load_under_a_schedule(capsize):
     kept = repository.path / "store" / "test_a_replaced_leader_answers_no_reads" / "latest"
     assert json.loads((kept / "verdict.json").read_text())["valid"] is False
     assert {"run.json", "history.jsonl", "report.html", "nodes"} <= {path.name for path in kept.iterdir()}
+    header = (kept / "report.html").read_text().partition("<header")[2].partition("</header>")[0]
+    assert "::test_a_replaced_leader_answers_no_reads" in header
+    assert 'href="../../index.html"' in header
     steps = json.loads((kept / "schedule.json").read_text())["steps"]
     assert [(step["kind"], step["duration_s"] < UNTIL_HEALED_S) for step in steps] == [("isolate-leader", True)]
     assert str(kept.resolve()) in text

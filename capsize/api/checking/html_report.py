@@ -11,6 +11,7 @@ from capsize.history.store import REPORT, RUN, SCHEDULE, VERDICT, read_json, sto
 from capsize.history.verdict import validity_name
 from capsize.report.html import page as html
 from capsize.report.issue import write_issue
+from capsize.report.serve.disk_pages import link_report
 
 if TYPE_CHECKING:
     from capsize.api.checking.path_result import PathResult
@@ -65,7 +66,9 @@ def write_run(result: PathResult) -> Path:
         write_verdict(result.run, result.verdict)
         write_issue(result.run)
     with store_errors(result.run / REPORT, "write the report"):
-        return html.write_html(result.run)
+        report = html.write_html(result.run)
+    link_report(result.run)
+    return report
 
 
 def _stored_validity(run: Path) -> str | None:

@@ -91,6 +91,13 @@ STEP = FaultFacts("request", _NO_HARM)
 """The row of a scenario, and of a step such as `lead`: the faults that they inject have lines of their own."""
 STEP_TABLE: Mapping[str, FaultFacts] = {"hold": _SLOW_DISK}
 """The steps that impair a node themselves."""
+HOOK_STEPS = {
+    "add_member": "addition request",
+    "remove_member": "removal request",
+    "transfer_leadership": "transfer request",
+    "force_alone": "forced recovery",
+}
+"""What reports call the steps that have the name of a hook. The fault `remove-member` lasts beyond its request."""
 
 _ROWS = {
     "kill kill-leader kill-all kill:long lose-quorum stop hand-over": _KILL,

@@ -14,7 +14,14 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from weakref import WeakKeyDictionary
 
 from capsize.history.cluster.active_faults import ActiveFault
-from capsize.history.cluster.fault_table import STEP, STEP_TABLE, FaultFacts, fault_facts, imported_fault_facts
+from capsize.history.cluster.fault_table import (
+    HOOK_STEPS,
+    STEP,
+    STEP_TABLE,
+    FaultFacts,
+    fault_facts,
+    imported_fault_facts,
+)
 from capsize.history.cluster.groups import GROUPS, KEY_GROUP, Groups
 from capsize.history.cluster.node_status import Status, integer
 from capsize.history.json_object import JsonObject
@@ -130,6 +137,11 @@ class RecordedFault:
         if "fault" not in self.plan:  # a schedule may call a step anything, so its name rules out no harm
             return replace(fault_facts(self.name), does=self.declared_harm)
         return fault_facts(str(self.plan["fault"]), self.declared_harm)
+
+    @property
+    def label(self) -> str:
+        """Its name in a report."""
+        return HOOK_STEPS.get(self.name, self.name) if self.step == STEP_OF_SCENARIO else self.name
 
     def time_ns(self, phase: str) -> int | None:
         """Return the time of a phase; None if it was not recorded."""

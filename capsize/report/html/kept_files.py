@@ -51,7 +51,7 @@ def kept_stacks(folder: Path, run: JsonObject) -> list[KeptFile]:
         if not _is_in(folder, path):
             files.append(_missing(node, facts))
             continue
-        note = "at the end of the run, with all faults healed" if facts.get("at_end") else "when the stall was proved"
+        note = "at the end of the test" if facts.get("at_end") else "when the stall was proved"
         dump, half = path.read_bytes(), MAX_STACK_BYTES // len(nodes) // 2
         if len(dump) > 2 * half:
             dump = dump[:half] + b"\n\n[the middle is only in the file]\n\n" + dump[-half:]

@@ -5,8 +5,6 @@ escapes markup, `embedded` escapes the data, and a content security policy allow
 or damaged file becomes a note; the page shows the rest.
 """
 
-import base64
-import hashlib
 import json
 from collections.abc import Sequence
 from dataclasses import replace
@@ -44,7 +42,7 @@ from capsize.report.html.kept_files import kept_data, kept_stacks
 from capsize.report.html.key_orders import key_orders
 from capsize.report.html.logs import shown_logs
 from capsize.report.html.scenario_table import scenario_spans, scenario_table
-from capsize.report.html.sources import TEMPLATES, joined_sources
+from capsize.report.html.sources import TEMPLATES, joined_sources, script_hash
 from capsize.report.html.summary.first_screen import heading_of
 from capsize.report.html.summary.scene import scenes_of
 from capsize.report.html.timeline.faults import fault_rows, reads_of
@@ -66,7 +64,8 @@ STYLES = ("report.css", "scene.css", "messages.css", "timeline.css", "logs.css")
 SCRIPTS = (
     "data.js", "times.js", "view.js", "paint.js", "timeline.js", "quiet.js", "marks.js", "order-line.js",
     "overview.js", "plots.js", "cursor.js", "faults.js", "logs.js",
-    "details.js", "orders.js", "filters.js", "pointer.js", "steps.js", "keys.js", "main.js",
+    "details.js", "orders.js", "filters.js", "pointer.js", "steps.js", "keys.js",
+    "theme.js", "copy.js", "main.js",
 )  # fmt: skip
 MAX_PROBLEMS = 5
 """Damaged lines of a history that the notes list."""
@@ -174,7 +173,7 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
         template().render,
         style=Markup(style),
         script=Markup(script),
-        script_hash=base64.b64encode(hashlib.sha256(script.encode()).digest()).decode(),
+        script_hash=script_hash(script),
         data=Markup(embedded(data | {"scenarios": scenario_spans(run, history)})),
         title=visible(f"{heading.word} · {workload} · {folder.name}", 200),
         folder=folder.name,

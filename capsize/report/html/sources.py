@@ -1,5 +1,7 @@
 """The page's scripts and styles, without the indentation and the comments that only their authors need."""
 
+import base64
+import hashlib
 import re
 from collections.abc import Iterable
 from pathlib import Path
@@ -21,3 +23,8 @@ def compact(source: str) -> str:
     "if (a) {\\ngo('http://c; // d');\\n}"
     """
     return "\n".join(filter(None, (_COMMENT.sub("", line.strip()) for line in source.splitlines())))
+
+
+def script_hash(script: str) -> str:
+    """Return the hash by which a content security policy allows this inline script."""
+    return base64.b64encode(hashlib.sha256(script.encode()).digest()).decode()

@@ -40,7 +40,7 @@ from capsize.report.serve.compare import compare, compare_results, only_test
 from capsize.report.serve.confined import Absent, Confined, StoredFile, parts_of
 from capsize.report.serve.hunts import hunt_page, hunts
 from capsize.report.serve.live import Tail
-from capsize.report.serve.pages import STATIC, html
+from capsize.report.serve.pages import STATIC, html, inline_style
 from capsize.report.serve.run_list import SORTS, STATES, Catalogue, RunRow, choose
 from capsize.report.text import axes_of
 
@@ -53,6 +53,10 @@ REPORT_POLICY = (
     "sandbox allow-scripts allow-forms; default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; "
     "img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 )
+TOKEN_POLICY = (
+    "default-src 'none'; style-src 'unsafe-inline'; img-src data:; base-uri 'none'; form-action 'self'; "
+    "frame-ancestors 'none'"
+)
 FILE_POLICY = "sandbox; default-src 'none'; frame-ancestors 'none'"
 HEADERS = (
     (b"x-content-type-options", b"nosniff"),
@@ -63,6 +67,7 @@ HEADERS = (
 PAGE_ROWS = 200
 TEXTS = {"json", "jsonl", "log", "txt", "toml", "edn", "md", "csv", "yaml", "yml", "conf", "cfg", "html", "htm", "svg"}
 TICK_S = 1.0
+THEME_COOKIE, THEMES, YEAR_S = "capsize-theme", ("light", "dark"), 365 * 24 * 3600
 Handler = Callable[[Request, "Served"], Response]
 """Makes a page. It may block: Starlette calls it in a thread."""
 
@@ -95,6 +100,7 @@ def application(root: Path, *, token: str, hosts: list[str] | None = None) -> St
         "/run/{name}/{run_id}/report.html": _report,
         **{f"/run/{{name}}/{{run_id}}/{folder}/{{path:path}}": _linked_file for folder in ("nodes", STACKS, DATA)},
         "/static/{name}": _static,
+        "/theme/{name}": _theme,
     }
     routes = [Route(path, _guarded(page, served), methods=["GET"]) for path, page in pages.items()]
     missing: dict[Any, Any] = dict.fromkeys((404, 405), _http_error)
@@ -134,11 +140,14 @@ class _Guard:
         named = dict(scope.get("headers", ())).get(b"host", b"").decode("latin-1").lower()
         name = named.partition("]")[0].strip("[") if named.startswith("[") else named.partition(":")[0]
         request, app = HTTPConnection(scope), self.app
-        brings_token = self._is_token(request.query_params.get("token", ""))
+        given_token = request.query_params.get("token", "").strip().rpartition("token=")[2]  # or a whole address
+        brings_token = self._is_token(given_token)
         if self.hosts and name not in self.hosts:
             app = PlainTextResponse("unknown host name", 421)
         elif not brings_token and not self._is_token(request.cookies.get(self.cookie, "")):
-            app = PlainTextResponse("open the address that `capsize serve` has printed, with its token", 403)
+            query = [(key, value) for key, value in request.query_params.multi_items() if key != "token"]
+            page = html("token.html.j2", style=inline_style(), query=query, is_wrong=bool(given_token))
+            app = HTMLResponse(page, 403, {"content-security-policy": TOKEN_POLICY})
         await app(scope, receive, sent)
 
     def _is_token(self, text: str) -> bool:
@@ -332,6 +341,8 @@ def _report(request: Request, served: Served) -> Response:
             root = escape(shlex.quote(str(served.store.root)))  # its commands must not name the copy
             page = render(folder).replace(str(folder.parents[1]), root).encode("utf-8", "backslashreplace")
     bar = html("bar.html.j2", row=row, whole=served.catalogue.whole_of(row)).encode()
+    theme = next((each for each in THEMES if each == request.cookies.get(THEME_COOKIE)), "")
+    page = page.replace(b"<html ", f'<html data-theme="{theme}" data-theme-url="/theme/" '.encode(), 1)
     return HTMLResponse(page.replace(b"<body>", b"<body>" + bar, 1), headers={"content-security-policy": REPORT_POLICY})
 
 
@@ -399,6 +410,13 @@ async def _follow(request: Request, served: Served, tail: Tail) -> AsyncIterator
             return
         with suppress(TimeoutError):
             await asyncio.wait_for(served.ending.wait(), TICK_S)
+
+
+def _theme(request: Request, _served: Served) -> Response:
+    """Remember the theme for a report, whose sandbox keeps it from setting the cookie itself."""
+    response, theme = Response(status_code=204), request.path_params["name"]
+    response.set_cookie(THEME_COOKIE, _found(theme if theme in THEMES else None), max_age=YEAR_S)
+    return response
 
 
 def _static(request: Request, _served: Served) -> Response:

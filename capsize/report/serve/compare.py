@@ -60,17 +60,19 @@ class ResultPair:
 
     fact: Fact
     folders: tuple[str, str] | None
+    is_in_both: bool
 
 
 def compare_results(catalogue: Catalogue, left: RunRow, right: RunRow) -> list[ResultPair]:
-    """Return the results of two runs by the name of the test, those that differ first."""
+    """Return the results of two runs by the name of the test."""
     one, other = _results(catalogue, left), _results(catalogue, right)
     pairs: list[ResultPair] = []
     for name in dict.fromkeys([*one, *other]):
         (first, first_folder), (second, second_folder) = one.get(name, ("–", None)), other.get(name, ("–", None))
         folders = (first_folder, second_folder) if first_folder and second_folder else None
-        pairs.append(ResultPair(Fact(visible(name, 200), visible(first, 200), visible(second, 200)), folders))
-    return sorted(pairs, key=lambda pair: not pair.fact.differs)
+        fact = Fact(visible(name, 200), visible(first, 200), visible(second, 200))
+        pairs.append(ResultPair(fact, folders, name in one and name in other))
+    return pairs
 
 
 def _results(catalogue: Catalogue, row: RunRow) -> dict[str, tuple[str, str | None]]:

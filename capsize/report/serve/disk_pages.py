@@ -3,7 +3,7 @@
 import shlex
 from contextlib import suppress
 from dataclasses import dataclass
-from functools import cache, lru_cache
+from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
@@ -11,10 +11,11 @@ from capsize.errors import StoreError
 from capsize.history.output_files import Output
 from capsize.history.store import CAMPAIGNS, INDEX, REPORT, SUITES, write_text
 from capsize.history.suite_record import SuiteRecord
-from capsize.report.html.sources import compact
+from capsize.report.html.sources import joined_sources, script_hash
 from capsize.report.serve.confined import Confined
-from capsize.report.serve.pages import STATIC, html
+from capsize.report.serve.pages import html, inline_style
 from capsize.report.serve.run_list import Catalogue, record_row
+from capsize.report.stored_run import StoredRun
 from capsize.text.paths import relative
 
 MAX_LISTED = 30
@@ -27,6 +28,8 @@ class Disk:
 
     store_url: str
     style: str
+    script: str
+    script_hash: str
 
 
 def write_run_page(root: Path, record: SuiteRecord) -> Path:
@@ -36,12 +39,22 @@ def write_run_page(root: Path, record: SuiteRecord) -> Path:
     store = relative(root)
 
     def write_command(folder: str) -> str:
-        return shlex.join(["capsize", "check", str(store / folder), "--write"])
+        own = ["--checker", record.workload] if ":" in record.workload else []  # `check` runs no code unasked
+        return shlex.join(["capsize", "check", str(store / folder), *own, "--write"])
 
     write_text(path, _page("suite", "../", row=row, reported=reported, write_command=write_command))
     if record.exit_code is not None or not any(test.tries for test in record.tests):
         write_index(root)
     return path
+
+
+def link_report(folder: Path) -> None:
+    """Let the pages in the store link to the report that a test has got later. The report stands if that fails."""
+    root, suite = folder.resolve().parent.parent, StoredRun.read(folder).facts.text("suite")
+    row = _catalogue(root).suite(suite) if suite else None
+    if row is not None and row.record is not None and not row.goes_on:
+        with suppress(StoreError):
+            write_run_page(root, row.record)
 
 
 def write_campaign_page(root: Path, name: str) -> Path:
@@ -75,11 +88,6 @@ def _catalogue(root: Path) -> Catalogue:
     return Catalogue(Confined(root))
 
 
-@cache
-def _style() -> str:
-    sheets = (folder / name for name, folder in STATIC.items() if name.endswith(".css"))
-    return compact("\n".join(sheet.read_text(encoding="utf-8") for sheet in sheets))
-
-
 def _page(template: str, store_url: str, **facts: Any) -> str:
-    return html(f"{template}.html.j2", disk=Disk(store_url, _style()), **facts)
+    script = joined_sources(("theme.js", "copy.js"))
+    return html(f"{template}.html.j2", disk=Disk(store_url, inline_style(), script, script_hash(script)), **facts)

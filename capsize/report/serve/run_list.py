@@ -16,10 +16,10 @@ from capsize.errors import StoreError
 from capsize.history.health_figures import HealthFigures
 from capsize.history.json_object import JsonObject
 from capsize.history.store import CAMPAIGNS, HISTORY, REPORT, RUN, SUITES, VERDICT
-from capsize.history.suite_record import SuiteRecord
-from capsize.report.checklist import scenarios_played
+from capsize.history.suite_record import Result, ResultRow, SuiteRecord
+from capsize.report.checklist import scenarios_played, unproven_result
 from capsize.report.serve.confined import Confined
-from capsize.report.stored_run import StoredRun
+from capsize.report.stored_run import PYTEST, StoredRun
 from capsize.report.suite_text import verdict_word
 from capsize.report.text import faults_landed
 from capsize.text.formatting import command_line, name_text, visible
@@ -68,10 +68,35 @@ class RunRow:
     suite: str = ""
     """Of a test, the name of its run's record."""
     test: str = ""
+    pytest: str = ""
+    """The id of the pytest test that it belongs to."""
+    unproven: str = ""
+    """Of a test with a valid history that has not passed, its result: skipped, missed or played."""
     is_part: bool = False
     part_ids: tuple[str, ...] = ()
     parts: tuple[RunRow, ...] = ()
     """The folders of this run that no record names: tests that are running, earlier tries, further clusters."""
+
+    @cached_property
+    def tests_by_result(self) -> dict[str, list[ResultRow]]:
+        """The tests of its record, the most severe results first.
+
+        While the run goes on, a test without a result is running or waiting; "pending" if only the record was read.
+        """
+        running = {part.test for part in self.parts if part.goes_on}
+        groups: dict[str, list[ResultRow]] = {}
+        for test in sorted(self.record.tests if self.record else (), key=lambda test: [*Result].index(test.result)):
+            result: str = test.result
+            if self.goes_on and test.result == Result.LEFT and test.reason is None:
+                result = "running" if test.name in running else "waiting" if running else "pending"
+            groups.setdefault(result, []).append(test)
+        return groups
+
+    @cached_property
+    def seeds(self) -> set[str]:
+        """Its own seed, and those of its tests."""
+        tests = self.record.tests if self.record else ()
+        return {str(seed) for seed in (self.seed, *(test.seed for test in tests if test.tries)) if seed is not None}
 
     @cached_property
     def words(self) -> str:
@@ -85,14 +110,23 @@ class RunRow:
             self.options,
             self.started,
             self.backend,
+            self.pytest,
+            self.unproven,
+            *self.tests_by_result,
         ]
         return " ".join([*words, self.campaign, self.commit, *dict(self.anomalies), self.because]).lower()
 
     def matches(self, term: str) -> bool:
-        """Return whether a search for `term` finds it. A seed and a state must be equal: "invalid" has "valid"."""
-        if term.startswith("seed "):
-            return term == f"seed {self.seed}"
-        return term == self.state if term in STATES else term in self.words
+        """Return whether a search for `term` finds it. A term must be at the start of a word: "installed" has "stall".
+
+        A seed and a state must be equal.
+        """
+        if term.removeprefix("seed ") in self.seeds:
+            return True
+        if term in STATES or term.startswith("seed "):
+            return term == (self.unproven or self.state)
+        start = r"(?<![^\W_])" if term[0].isalnum() else ""
+        return re.search(start + re.escape(term), self.words) is not None
 
     @property
     def path(self) -> tuple[str, str]:
@@ -261,6 +295,8 @@ class Catalogue:
             goes_on=goes_on,
             suite=facts.text("suite"),
             test=name_text(facts.get("test") or "", 200),
+            pytest=name_text(facts.get(PYTEST) or "", 200),
+            unproven=unproven_result(verdict) or "",
             is_part=run.is_part,
             part_ids=tuple(run.parts),
         )
@@ -331,7 +367,7 @@ def record_row(record: SuiteRecord, *, goes_on: bool) -> RunRow:
         options=_options_text(record.options),
         seed=record.seed,
         operations=sum(test.operations for test in record.tests),
-        anomalies=tuple((visible(name, 60), len(tests)) for name, tests in record.failures().items()),
+        anomalies=tuple(Counter(visible(test.anomaly, 60) for test in record.tests if test.anomaly).items()),
         because=visible(because, 300),
         campaign=visible(record.campaign or "", 80),
         record=record,

@@ -9,8 +9,9 @@ from capsize.analysis.ignoring import Ignored
 from capsize.checker.cluster.expectations import NAMES, VOTERS_DIFFER, check_expectations
 from capsize.diagnosis.catalog import meaning_of
 from capsize.history.cluster.timeline import Timeline
-from capsize.history.verdict import Verdict, facts_of
+from capsize.history.verdict import Axis, Verdict, facts_of
 from capsize.report.logs import focus_of
+from capsize.run.alarms import anomaly_names
 
 S = 10**9
 KILL = {"id": 2, "targets": ["n2"], "fault": {"fault": "kill"}, "phase": "inject", "landed": True}
@@ -41,6 +42,14 @@ def test_a_failure_without_a_known_name_has_its_file_and_line(value: dict[str, s
     (anomaly,) = failed(**value).anomalies
     assert anomaly.name == "expectation-failed"
     assert mentions(anomaly.because[0], "members.py:7", "n2 names other voters")
+
+
+@pytest.mark.parametrize(("in_time", "axis"), [(True, Axis.LIVENESS), (False, Axis.SAFETY)])
+def test_a_wait_in_vain_breaks_liveness_and_is_one_failure(in_time: bool, axis: Axis) -> None:
+    verdict = failed(in_time=in_time)
+    assert [name for name, finding in verdict.axes.items() if finding.valid is False] == [axis]
+    assert anomaly_names(verdict) == ("expectation-failed",)
+    assert Ignored.of(verdict, ["expectation-failed"]).exit_code == 0
 
 
 @pytest.mark.parametrize(("in_time", "cause_ns"), [(True, S), (False, None)])

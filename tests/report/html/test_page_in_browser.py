@@ -41,13 +41,16 @@ def test_each_verdict_is_seen_without_scrolling_at_every_width(
 
 
 def test_a_sentence_leads_to_its_operation_and_back(reports: dict[str, Path], open_page: OpenPage) -> None:
-    page = open_page(reports["invalid"])
+    page = open_page(reports["invalid"], 1280)
     link = page.locator(".example .step", has_text="write 90002").locator("p a.jump")
     link.click()
     assert page.locator("#details h3").inner_text().endswith("write [lost] 90002")
     assert "log index\n993" in page.locator("#details").inner_text()
     assert "that 90002 was written to key lost" in page.locator("#details p.invalid").inner_text()
     assert page.locator("#board").bounding_box()["y"] < 900
+    page.locator("#details .then td").first.evaluate("cell => cell.append(', a long state'.repeat(9))")
+    lines = "cell => { const all = new Range(); all.selectNodeContents(cell); return all.getClientRects().length; }"
+    assert page.locator("#details .then th").first.evaluate(lines) == 1, "the name of a node is not broken"
     page.locator("#details button", has_text="back to the explanation").click()
     assert link.evaluate("node => node === document.activeElement")
     page.evaluate("history.back()")

@@ -10,12 +10,17 @@ from urllib.parse import unquote
 import pytest
 from scripted_runs import HOSTILE, play, record_of
 
+from capsize.api.checking.html_report import write_run
+from capsize.api.checking.path_result import PathResult
 from capsize.cluster.backends.run_manifest import ProcessIdentity
-from capsize.history.suite_record import Result
+from capsize.history.suite_record import Result, ResultRow
 from capsize.masking import add_secret
 from capsize.report.serve.confined import Confined
 from capsize.report.serve.disk_pages import MAX_LISTED, write_index, write_run_page
-from capsize.report.serve.run_list import Catalogue, choose
+from capsize.report.serve.run_list import Catalogue, choose, record_row
+from capsize.report.stored_run import StoredRun
+
+CLIPBOARD = ["clipboard-read", "clipboard-write"]
 
 
 @pytest.fixture(scope="module")
@@ -41,7 +46,7 @@ def test_every_link_on_the_disk_leads_to_a_file(store):
     pages = [store / "index.html", *store.glob("suites/*.html"), *store.glob("campaigns/*.html")]
     assert len(pages) == 4
     for page in [*pages, *store.glob("*/2*/report.html")]:
-        urls = re.findall(r'<a [^>]*href="([^"#]+)"', page.read_text().partition("<script")[0])
+        urls = re.findall(r'<a [^>]*href="([^"#]+)"', re.sub("(?s)<script.*?</script>", "", page.read_text()))
         assert urls, page
         assert [url for url in urls if not (page.parent / unquote(url)).is_file()] == [], page
 
@@ -58,13 +63,14 @@ def test_the_page_has_every_test_and_the_next_step_of_the_record(store):
 def test_users_text_stays_text(store, tmp_path):
     record = record_of(store)
     texts = dict.fromkeys(("name", "reason", "anomaly", "known_bug", "rule", "repeat", "folder"), HOSTILE)
+    texts |= dict.fromkeys(("effect", "circumstances", "conditions"), HOSTILE)
     tests = (replace(record.tests[0], **texts), replace(record.tests[1], reason=HOSTILE))
     texts = dict.fromkeys(("system", "workload", "repeat", "checked", "next", "campaign"), HOSTILE)
     record = replace(record, tests=tests, because=(HOSTILE,), notes=(HOSTILE,), options={HOSTILE: HOSTILE}, **texts)
     record.write(tmp_path)
     for page in (write_run_page(tmp_path, record), tmp_path / "index.html"):
         assert "&lt;script&gt;" in page.read_text()
-        assert not re.search("<script|\u202e", page.read_text())
+        assert not re.search("<script|\u202e", page.read_text().partition("<body")[2])
 
 
 @pytest.mark.parametrize("secret", ["1234", "p<ss&\"word'" * 9])
@@ -81,6 +87,31 @@ def test_a_seed_or_a_verdict_finds_only_its_runs(store):
     rows = Catalogue(Confined(store)).rows()
     found = {text: [row.seed for row in choose(rows, text=text)] for text in ("seed 7", "valid", "lost-w", "restart")}
     assert found == {"seed 7": [7], "valid": [17], "lost-w": [7], "restart": [7, 17]}
+
+
+def test_a_search_finds_results_and_the_seeds_of_tests_but_nothing_within_a_word(store):
+    record = record_of(store)
+    tests = (replace(record.tests[1], name="installed-snapshot", seed=4711), ResultRow("join", Result.SKIPPED))
+    left = (ResultRow("join", Result.LEFT), ResultRow("restart", Result.FAILED, anomaly="majority-stalled"))
+    rows = [record_row(replace(record, seed=1, tests=tests), goes_on=False)]
+    rows.append(record_row(replace(record, seed=2, tests=left), goes_on=False))
+    expected = {"stall": [2], "left": [2], "skipped": [1], "4711": [1], "seed 4711": [1], "seed 47": [], "snap": [1]}
+    assert {text: [row.seed for row in choose(rows, text=text)] for text in expected} == expected
+
+
+def test_the_command_for_a_report_names_a_users_workload(store, tmp_path):
+    record = replace(record_of(store), workload="mine.py:Mine")
+    record.write(tmp_path)
+    page = write_run_page(tmp_path, record).read_text()
+    assert " --checker mine.py:Mine --write" in page
+
+
+def test_the_page_of_a_run_links_a_report_that_is_written_later(store, tmp_path):
+    root, record = shutil.copytree(store, tmp_path / "store", symlinks=True), record_of(store)
+    passed, page = record.tests[1].folder, root / "suites" / f"{record.name}.html"
+    assert f"{passed}/report.html" not in page.read_text()
+    write_run(PathResult(root / passed, StoredRun.read(root / passed).verdict, run=root / passed))
+    assert f"{passed}/report.html" in page.read_text()
 
 
 @pytest.mark.parametrize(
@@ -145,7 +176,7 @@ def test_a_users_own_index_is_never_replaced(tmp_path):
 @pytest.mark.browser
 @pytest.mark.parametrize(("width", "height"), [(1280, 720), (360, 740)])
 def test_the_index_leads_to_a_failure_and_back_without_a_server(store, browser, width, height):
-    with browser.new_context(viewport={"width": width, "height": height}) as context:
+    with browser.new_context(viewport={"width": width, "height": height}, permissions=CLIPBOARD) as context:
         page = context.new_page()
 
         def is_on_the_first_screen(selector):
@@ -159,8 +190,13 @@ def test_the_index_leads_to_a_failure_and_back_without_a_server(store, browser, 
         page.wait_for_url("**/suites/*.html")
         assert page.inner_text("#counts") == "3 tests: 1 failed, 2 passed"
         assert all(map(is_on_the_first_screen, ("h1", ".next", "#failures a")))
+        page.click(".next + button")
+        page.wait_for_selector("text=copied")
+        assert page.evaluate("navigator.clipboard.readText()") == record_of(store).next
+        page.click("#theme")
         page.click("#failures a")
         page.wait_for_url("**-restart/report.html")
+        assert page.get_attribute("html", "data-theme") == "dark"
         assert is_on_the_first_screen("#whole")
         assert page.locator("#scenarios .scroll").evaluate("box => box.scrollWidth <= box.clientWidth")
         page.click("#whole")

@@ -6,6 +6,7 @@ import signal
 import subprocess
 import sys
 from collections.abc import Callable, Iterator
+from itertools import pairwise
 from pathlib import Path
 from typing import Any
 from urllib.parse import urljoin
@@ -279,6 +280,47 @@ def test_every_page_fits_every_width_and_both_themes(visit: Visit, path: str) ->
     assert page.evaluate("getComputedStyle(document.body).backgroundColor") != light
 
 
+def test_a_served_report_keeps_the_theme_and_passes_it_on(visit: Visit) -> None:
+    page = visit("/run/register/20261123T101501Z-s1", still=True)
+    page.click("#theme")
+    page.click("text=Open the report")
+    page.wait_for_function("() => document.body?.dataset.ready !== undefined")
+    assert page.get_attribute("html", "data-theme") == "dark"
+    with page.expect_response("**/theme/light"):
+        page.click("#theme", no_wait_after=True)
+    page.goto(urljoin(page.url, "/campaigns"))
+    assert page.get_attribute("html", "data-theme") == "light"
+
+
+def test_a_copied_address_asks_for_the_token_and_then_opens(visit: Visit, printed: str, url: str) -> None:
+    context = visit("/campaigns").context
+    context.clear_cookies()
+    page = context.new_page()
+    assert page.goto(f"{url}?q=lost-write").status == 403
+    page.fill("[name=token]", printed)
+    page.keyboard.press("Enter")
+    page.wait_for_selector("tr[data-state]")
+    assert states(page) == ["invalid"]
+
+
+def test_the_labels_of_faults_on_the_live_page_do_not_overlap(visit: Visit) -> None:
+    page = visit("/run/register/20261123T101502Z-s2/live", 390)
+    page.wait_for_function("() => latest")
+    boxes = page.evaluate("""() => {
+        const boxes = [];
+        canvas.getContext('2d').fillText = function (text, x, y) {
+            if (text === 'partition') boxes.push([y, x, x + this.measureText(text).width]);
+        };
+        const start = latest.seconds[0][0];
+        const starts = [...Array(30).keys()].map((k) => start + k);
+        latest.windows = starts.map((from_s) => ({ name: 'partition', from_s, to_s: from_s + 2 }));
+        draw();
+        return boxes;
+    }""")
+    assert len(boxes) > 3
+    assert all(one[0] != other[0] or one[2] <= other[1] for one, other in pairwise(sorted(boxes)))
+
+
 def test_the_list_cuts_no_text(visit: Visit) -> None:
     page = visit("/", 1280, 800, still=True)
     cells = page.locator("table.runs td")
@@ -316,8 +358,8 @@ def test_a_run_is_followed_test_by_test_and_then_compared(visit, store, width):
 
     assert play(store, "run --seed 5") == 0
     assert play(store, "run --seed 6", {"lost-tail": ["lost-write"]}, look) == 1
-    assert seen[0] == ("RUNNING", "3 tests: 3 left")
-    assert seen[1] == ("RUNNING", "3 tests: 1 passed, 2 left")
+    assert seen[0] == ("RUNNING", "3 tests: 3 pending")
+    assert seen[1] == ("RUNNING", "3 tests: 1 passed, 2 pending")
     page.wait_for_function("() => document.querySelector('.next')?.textContent.startsWith('capsize shrink')")
     assert page.evaluate("document.documentElement.scrollWidth") <= width
     page.click("#tests a >> text=restart")
@@ -329,8 +371,11 @@ def test_a_run_is_followed_test_by_test_and_then_compared(visit, store, width):
     assert states(page)[:2] == ["invalid", "valid"]
     for box in page.locator("#picked [name=run]").all()[:2]:
         box.check()
+    page.fill("#ask [name=q]", "lost-write seed 6")
+    page.wait_for_selector("text=the filters hide 1")
     page.click("#compare")
     assert page.inner_text("#results tbody tr").split() == ["lost-tail", "failed:", "lost-write", "passed"]
+    assert page.locator("#results tbody tr:visible").count() == 1
     assert page.evaluate("document.documentElement.scrollWidth") <= width
     page.click("#results a")
     assert "lost-write" in page.inner_text("#anomalies")

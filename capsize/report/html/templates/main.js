@@ -1,13 +1,5 @@
 // Connects the parts: links in sentences, theme, toolbar, printing, the first drawing.
-const root = document.documentElement;
-
-function toggleTheme(to) {
-  const dark = root.dataset.theme ? root.dataset.theme === 'dark' : window.matchMedia('(prefers-color-scheme: dark)').matches;
-  root.dataset.theme = to || (dark ? 'light' : 'dark');
-  try { localStorage.setItem('capsize-theme', root.dataset.theme); } catch { /* a file may have no storage */ }
-  readTheme();
-  redraw();
-}
+document.addEventListener('themed', () => { readTheme(); redraw(); });
 
 const paintAll = () => { for (const [, paint] of painters) paint(); placeCursor(); };
 
@@ -75,20 +67,10 @@ document.addEventListener('click', (event) => {
 });
 window.addEventListener('hashchange', follow);
 document.querySelectorAll('[data-show]').forEach((node) => node.addEventListener('click', () => { view.cameFrom = node; showAnomaly(Number(node.dataset.show)); }));
-document.querySelectorAll('[data-copy]').forEach((node) => node.addEventListener('click', async () => {
-  const source = document.getElementById(node.dataset.copy);
-  try { await navigator.clipboard.writeText(source.textContent); node.textContent = 'copied'; } catch {     // no clipboard: select the text
-    source.closest('details')?.setAttribute('open', '');
-    source.scrollIntoView({ block: 'nearest' });
-    getSelection().selectAllChildren(source);
-  }
-}));
-const tools = { 'zoom-in': () => zoom(0.5), 'zoom-out': () => zoom(2), left: () => pan(-0.4), right: () => pan(0.4), fit, theme: () => toggleTheme(), keys: () => help.showModal() };
+const tools = { 'zoom-in': () => zoom(0.5), 'zoom-out': () => zoom(2), left: () => pan(-0.4), right: () => pan(0.4), fit, keys: () => help.showModal() };
 for (const [id, action] of Object.entries(tools)) document.getElementById(id).addEventListener('click', action);
 document.getElementById('to-anomaly')?.addEventListener('click', () => glide(...(periodOf(raw.anomalies[view.anomaly]) ?? WHOLE)));
 
-try { root.dataset.theme = localStorage.getItem('capsize-theme') || ''; } catch { /* as above */ }
-if (!root.dataset.theme) delete root.dataset.theme;
 window.matchMedia('(prefers-color-scheme: dark)').addEventListener('change', () => { readTheme(); redraw(); });
 window.addEventListener('resize', () => { density = null; redraw(); });
 new ResizeObserver(redraw).observe(board);

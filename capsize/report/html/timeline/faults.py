@@ -99,7 +99,7 @@ def _row(fault: RecordedFault, history: History) -> FaultRow:
         healed_us = (fault.over_ns or history.last_ns) // 1000
     details = [(visible(str(value["phase"])), value["detail"]) for _, _, value in fault.lines if value.get("detail")]
     return FaultRow(
-        visible(fault.name),
+        visible(fault.label),
         [visible(target) for target in fault.targets],
         _state(fault) if fault.step is None else _state_of_step(fault, Timeline.of(history)),
         fault.landed or fault.recorded,

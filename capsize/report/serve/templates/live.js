@@ -75,6 +75,7 @@ function draw() {
   const first = bins.length ? bins[0][0] : 0;
   const across = Math.max(bins.length, Math.min(120, Number(live.dataset.limit) || 120));
   const step = (width - left) / across;
+  const labelEnds = [0, 0, 0];                          // where the last label of each line ends
   for (const w of latest.windows) {
     const x0 = Math.max(left, left + (w.from_s - first) * step);
     const x1 = Math.min(width, left + ((w.to_s ?? latest.elapsed_s) - first) * step);
@@ -84,7 +85,12 @@ function draw() {
     pen.fillRect(x0, 0, x1 - x0, height - 20);
     pen.globalAlpha = 1;
     pen.fillStyle = ink('muted');
-    pen.fillText(w.name, x0 + 3, 11);
+    const room = pen.measureText(w.name).width + 6;
+    const x = Math.min(x0, width - room);
+    const line = labelEnds.findIndex((end) => end <= x);
+    if (line < 0) continue;                             // the list of events names every fault
+    labelEnds[line] = x + room;
+    pen.fillText(w.name, x + 3, 11 + 13 * line);
   }
   bins.forEach((bin, k) => { if (bin[0] % 15 === 0) pen.fillText(`${bin[0]} s`, left + k * step, height - 3); });
   [[1, 'ok', []], [2, 'fail', [2, 2]], [3, 'info', [6, 3]]].forEach(([column, name, dash]) => {

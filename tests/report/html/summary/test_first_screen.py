@@ -13,11 +13,11 @@ from simulated import keep
 from stored_trials import stored_run
 
 from capsize.diagnosis.root_cause.violations import KINDS
-from capsize.finding.issue import open_report_with
 from capsize.history.store import read_json, write_json
 from capsize.report.html.page import SCRIPTS, render, write_html
 from capsize.report.html.sources import TEMPLATES
 from capsize.report.issue import write_issue
+from capsize.report.opening import open_report_with
 from capsize.report.stored_run import StoredRun
 from capsize.report.summary import summarize
 
