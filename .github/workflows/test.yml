@@ -13,6 +13,16 @@ jobs:
       - uses: actions/checkout@v7
       - uses: mamba-org/setup-micromamba@v3
       - run: .ci/in-debian
+  # .python-version says 3.14 because of Debian 12. This runner's glibc is new enough for the wheels of 3.15.
+  newest-python:
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v7
+      - uses: actions/setup-python@v7
+        with: {python-version: "3.15"}
+      - run: make PYTHON=python3.15 campaign
+      - run: make PYTHON=python3.15 test
   test:
     strategy:
       fail-fast: false
