@@ -128,7 +128,7 @@ constraints: $(VENV)/.made   ## renew constraints.txt: the newest dependencies, 
 	  { echo "a wheel is missing for $$platform; limit that package in pyproject.toml" >&2; exit 1; }; \
 	done
 
-image-base:                  ## build debian:bookworm-slim from Debian packages, where no image registry can be reached
+image-base:                  ## build the nodes' base images from Debian packages, where no image registry can be reached
 	sh cluster/backends/image/base.sh
 
 clean:                       ## remove what was built, not the store of runs

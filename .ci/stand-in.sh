@@ -1,7 +1,7 @@
 #!/bin/sh
 # Container engines whose containers the controller cannot route to, all on one Linux machine. Needs root.
 #
-#   stand-in.sh start KIND DIR           start the engine, and copy the base image into it from the default engine
+#   stand-in.sh start KIND DIR           start the engine, and copy the base images into it from the default engine
 #   stand-in.sh run KIND DIR COMMAND…    run COMMAND with DOCKER_HOST set, in a network that has only loopback
 #   stand-in.sh enter KIND DIR COMMAND…  the same in the engine's own network, so that they share their loopback
 #   stand-in.sh stop KIND DIR            stop the engine, and remove everything
@@ -21,7 +21,7 @@ action=$1 kind=$2 top=$3
 shift 3
 dir=$top/$kind
 socket=$dir/run/engine.sock
-image=debian:bookworm-slim
+images="debian:trixie-slim debian:bookworm-slim"
 ranges="--bip 198.19.255.1/24 --default-address-pool base=198.19.252.0/23,size=24"
 if [ "$kind" = current ]; then export PATH="$top/tools/bin:$PATH" DOCKER_CONFIG="$dir/config"; fi
 
@@ -74,7 +74,9 @@ start)
     for _ in $(seq 120); do docker -H "unix://$socket" version >/dev/null 2>&1 && break; sleep 0.5; done
     docker -H "unix://$socket" version >/dev/null || { tail -n 20 "$dir/log"; exit 1; }
     chown nobody "$socket"
-    env -u DOCKER_CONFIG PATH="${PATH#"$top/tools/bin:"}" docker save "$image" | docker -H "unix://$socket" load -q
+    for image in $images; do
+        env -u DOCKER_CONFIG PATH="${PATH#"$top/tools/bin:"}" docker save "$image" | docker -H "unix://$socket" load -q
+    done
     ;;
 inside)
     cd "$dir"

@@ -50,8 +50,9 @@ with _imported_on_first_use("paramiko"):  # it takes longer than all the rest, a
 
     from capsize.cluster.backends.docker_tls import SharedTlsSocket, tls_config
 
-BASE = "debian:bookworm-slim"
-BASE_GLIBC = (2, 36)
+BASE, BASE_GLIBC = "debian:trixie-slim", (2, 41)
+PORTABLE_BASE, PORTABLE_GLIBC = "debian:bookworm-slim", (2, 36)
+"""For files that must also run on older systems: libfaketime in a user's image, and the packages that apt downloads."""
 RUN_LABEL = "capsize.run"
 OWNER_LABEL = "capsize.owner"
 IMAGE_LABEL, BASE_LABEL = "capsize.image", "capsize.base"

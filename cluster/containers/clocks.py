@@ -13,7 +13,7 @@ from capsize.cluster.fetch.images import USUAL_PATH, copy_file, temporary_contai
 
 LIBRARY_FOLDERS = ("/lib/x86_64-linux-gnu", "/lib/aarch64-linux-gnu", "/lib64", "/usr/lib")
 GLIBC = "2.34"
-"""What the libfaketime of the node image needs."""
+"""What the libfaketime of `PORTABLE_BASE` needs."""
 
 
 def why_no_clock(container: Container) -> str:

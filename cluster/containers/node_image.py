@@ -10,7 +10,13 @@ from typing import Any
 import docker.errors
 
 from capsize.cluster.backends.cleanup import REMOVED_WITHIN_S, Cleaned
-from capsize.cluster.backends.docker_engine import IMAGE_LABEL, connect, is_of_another_version, node_image
+from capsize.cluster.backends.docker_engine import (
+    IMAGE_LABEL,
+    PORTABLE_BASE,
+    connect,
+    is_of_another_version,
+    node_image,
+)
 from capsize.cluster.containers.archives import empty_folders
 from capsize.cluster.containers.held_images import BUILT, is_held
 from capsize.cluster.fetch.announce import announced
@@ -37,7 +43,8 @@ def node_image_with(images: Mapping[str, str]) -> str:
     """
 
     client = connect(REMOVED_WITHIN_S)
-    plain, wanted, names = node_image(client), sorted(images), ",".join(sorted(set(images.values())))
+    plain = node_image(client, PORTABLE_BASE)
+    wanted, names = sorted(images), ",".join(sorted(set(images.values())))
     tag = f"{plain}-{digest(wanted)}"
     cache_dir().mkdir(parents=True, exist_ok=True)
     with locked(cache_dir()):  # several runs may start at once

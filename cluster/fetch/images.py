@@ -13,9 +13,9 @@ import docker.errors
 import requests.exceptions
 
 from capsize.cluster.backends.docker_engine import (
-    BASE,
-    BASE_GLIBC,
     OWNER_LABEL,
+    PORTABLE_BASE,
+    PORTABLE_GLIBC,
     RUN_LABEL,
     connect,
     node_image,
@@ -125,7 +125,7 @@ class ContainerApt:
         command = self._api.exec_create(self._container, list(argv), environment=web_proxies())
         output = str(self._api.exec_start(command).decode(errors="replace"))
         if what is not None and self._api.exec_inspect(command)["ExitCode"]:
-            raise FetchError(what, f"{first_error(output)} (apt ran in a container of {BASE})")
+            raise FetchError(what, f"{first_error(output)} (apt ran in a container of {PORTABLE_BASE})")
         return output
 
 
@@ -134,12 +134,12 @@ def apt_in_container(name: str) -> Generator[ContainerApt]:
     """Run apt in a container of the node image, to fetch `name`. Raises FetchError if that cannot serve the nodes."""
     nodes = nodes_platform()
     what = f"Debian's {name} for {nodes}"
-    if not nodes.runs_programs_of(Platform("linux", nodes.arch, BASE_GLIBC)):
-        reason = f"neither this machine ({this_machine()}) nor {BASE} has packages that run there"
+    if not nodes.runs_programs_of(Platform("linux", nodes.arch, PORTABLE_GLIBC)):
+        reason = f"neither this machine ({this_machine()}) nor {PORTABLE_BASE} has packages that run there"
         raise FetchError(what, reason, "; use --backend docker, or run capsize on a machine like the nodes")
     with _engine(f"{what} without a fitting apt on this machine") as client:
         lifetime = ["sleep", str(int(3 * FETCH_TIMEOUT_S))]
-        with temporary_container(client.api, node_image(client), lifetime) as container:
+        with temporary_container(client.api, node_image(client, PORTABLE_BASE), lifetime) as container:
             client.api.start(container)
             apt = ContainerApt(client.api, container, nodes.arch)
             apt.update(what)

@@ -12,7 +12,7 @@ import paramiko
 import pytest
 
 from capsize.cluster.backends.docker import DockerBackend
-from capsize.cluster.backends.docker_engine import connect, node_image
+from capsize.cluster.backends.docker_engine import PORTABLE_BASE, connect, node_image
 from capsize.cluster.backends.nodes_file import Host
 
 IMAGE = "capsize-test-sshd:2"
@@ -45,7 +45,7 @@ def sshd_image() -> str:
         try:
             client.images.get(IMAGE)
         except docker.errors.ImageNotFound:
-            dockerfile = DOCKERFILE.format(base=node_image(client)).encode()
+            dockerfile = DOCKERFILE.format(base=node_image(client, PORTABLE_BASE)).encode()
             try:
                 client.images.build(fileobj=io.BytesIO(dockerfile), tag=IMAGE, rm=True)
             except docker.errors.BuildError as error:

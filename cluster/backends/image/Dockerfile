@@ -1,5 +1,5 @@
 # A node: a plain Debian host with Python and the tools that faults need. The system under test is uploaded into it.
-ARG BASE=debian:bookworm-slim
+ARG BASE=debian:trixie-slim
 FROM ${BASE}
 # Packages are fetched only when the base does not have everything yet (base.sh builds one that has).
 RUN for tool in python3 ip iptables ps mkfs.ext4 losetup; do \

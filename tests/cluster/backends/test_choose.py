@@ -204,7 +204,7 @@ def test_without_a_registry_the_backend_is_decided_once_in_one_short_line(
     engine.has_images = False
     monkeypatch.setenv("CAPSIZE_MIRROR", mirror)
     configs = [RunConfig(seed=seed, nodes=1, faults=(), disk="plain") for seed in range(3)]
-    problem = f"debian:bookworm-slim cannot be pulled ({reason}); `make image-base` builds it"
+    problem = f"debian:trixie-slim cannot be pulled ({reason}); `make image-base` builds it"
     assert where(configs) == f"local: cannot build the node image: {problem}"
     created = create_cluster(plan_test(configs[1]), "test-decided")
     created.cluster.destroy()
