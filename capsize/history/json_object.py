@@ -33,7 +33,7 @@ class JsonObject(dict[str, Any]):
 
     def read[T](self, kind: type[T], **given: Any) -> T:
         """Return a dataclass. Each field that is not `given` is read under its own name, by its type."""
-        stored = {name: _READERS[hint](self, name) for name, hint in _hints(kind).items() if name not in given}
+        stored = {name: reader(self, name) for name, reader in _readers(kind, *given)}
         return kind(**stored, **given)
 
     def array(self, name: str) -> list[Any]:
@@ -63,4 +63,9 @@ _READERS: Mapping[object, Callable[[JsonObject, str], Any]] = {
     tuple[int, ...]: lambda stored, name: tuple(stored.array(name)),
     Mapping[str, Any]: JsonObject.child,
 }
-_hints: Callable[[Any], dict[str, Any]] = cache(get_type_hints)
+
+
+@cache
+def _readers(kind: Any, /, *left_out: str) -> list[tuple[str, Callable[[JsonObject, str], Any]]]:
+    """Return the fields of a dataclass with their readers. A list of runs reads thousands of rows."""
+    return [(name, _READERS[hint]) for name, hint in get_type_hints(kind).items() if name not in left_out]

@@ -242,11 +242,3 @@ def shown(path: Path) -> Path:
     """Return a path without links; relative if it is below the working directory."""
     real = path.resolve()
     return real.relative_to(Path.cwd()) if real.is_relative_to(Path.cwd()) else real
-
-
-def runs(store: Path) -> list[Path]:
-    """Return the folders of all runs in `store`, oldest first."""
-    if not store.is_dir():
-        return []
-    folders = {path.parent for path in store.glob(f"*/*/{RUN}") if not path.parent.is_symlink()}
-    return sorted(folders, key=lambda folder: (folder.name, folder.parent.name))

@@ -47,7 +47,7 @@ from capsize.text.progress_lines import backend_line, left_out_line, warning
         ("simulate --runs 0", 254, "--runs: 0 is out of range; expected 1 to 1000000"),
         ("run --quorum keep --faults kill-all", 254, "--quorum: keep and --faults kill-all exclude each other"),
         ("run --quorum keep --faults kill,lose-quorum", 254, "keep and --faults lose-quorum exclude each other"),
-        ("run --quiet-start 20 --time-limit 20", 254, "--quiet-start: 20 s leaves no time for faults"),
+        ("run --quiet-start 20 --time-limit 20 --backend local", 254, "--quiet-start: 20 s leaves no time for faults"),
         ("replay nowhere --accept 5/3 --shrink", 254, "--accept: 5/3 is impossible"),
         ("replay nowhere --accept 2/3", 254, "--accept: works only with --shrink"),
         ("run --system nowhere.toml", 254, "--system: nowhere.toml: there is no such file"),

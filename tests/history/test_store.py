@@ -15,7 +15,7 @@ from capsize.history import load_history
 from capsize.history.clock import MonotonicClock
 from capsize.history.operation import Invocation, freeze
 from capsize.history.recorder import Recorder
-from capsize.history.store import link_latest, new_folder, read_given, read_json, run_folder, runs, write_json
+from capsize.history.store import link_latest, new_folder, read_given, read_json, run_folder, write_json
 from capsize.history.versions import VERSIONS
 
 NOON = datetime(2026, 11, 23, 10, 15, 2, tzinfo=UTC)
@@ -55,15 +55,6 @@ def test_links_point_to_the_latest_run_of_the_name_and_of_all(tmp_path: Path) ->
     assert (tmp_path / "latest").resolve() == folder.resolve()
     assert (tmp_path / "kv" / "latest").resolve().parent.name == "kv"
     assert (tmp_path / "register" / "latest").readlink() == Path(folder.name)
-
-
-def test_runs_are_listed_once_each_oldest_first(tmp_path: Path) -> None:
-    for second in (5, 3):
-        folder = new_folder(tmp_path, "register", 1, NOON.replace(second=second))
-        write_json(folder / "run.json", {})
-        link_latest(folder)
-    assert [folder.name[:16] for folder in runs(tmp_path)] == ["20261123T101503Z", "20261123T101505Z"]
-    assert runs(tmp_path / "nowhere") == []
 
 
 def test_a_file_where_the_store_should_be_is_told_with_advice(tmp_path: Path) -> None:

@@ -12,7 +12,6 @@ import click
 from capsize.cli import options
 from capsize.config import BACKENDS
 from capsize.errors import CapsizeError, UsageError, no_such
-from capsize.history.store import runs
 from capsize.text.formatting import terminal_line
 
 if TYPE_CHECKING:
@@ -21,6 +20,7 @@ if TYPE_CHECKING:
 SHELVES = ("systems", "workloads", "scenarios", "conditions", "faults", "models", "mutants", "quirks", "runs")
 WITH_BACKEND = frozenset({"scenarios", "faults"})
 WIDTH = 80
+VERDICTS = ("valid", "invalid", "unknown", "ignored", "error")
 
 
 @click.command("list")
@@ -312,11 +312,17 @@ def _quirks() -> list[dict[str, Any]]:
 
 
 def _runs(store: Path) -> list[dict[str, Any]]:
-    from capsize.report.stored_run import StoredRun
+    """Return the runs, oldest first. A run with several tests is named by the test that gives its verdict."""
+    from capsize.report.serve.confined import Confined
+    from capsize.report.serve.run_list import Catalogue
 
     rows: list[dict[str, Any]] = []
-    for folder in runs(store):
-        run = StoredRun.read(folder)
-        word = run.word.upper() if run.state == run.word else run.state
-        rows.append({"name": str(folder), "says": word, "more": next(iter(run.problems), run.facts.text("repeat"))})
+    for run in reversed(Catalogue(Confined(store)).rows()):
+        folder, repeat, tests = "/".join(run.path), run.repeat, list[str]()
+        if run.record is not None:
+            folder, repeat = run.record.folder or folder, run.record.repeat
+            tests = [f"{store}/{test.folder}" for test in run.record.tests if test.folder]
+        word = run.state.upper() if run.state in VERDICTS else run.state
+        more = run.because if run.state == "unreadable" else repeat
+        rows.append({"name": str(store / folder), "says": word, "more": more, "tests": tests})
     return rows

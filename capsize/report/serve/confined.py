@@ -89,8 +89,11 @@ class Confined:
 
     def names(self, *parts: str, folders: bool = True) -> list[str]:
         """Return the names of the folders, or else of the files, at `parts`; none if it is absent."""
+        is_wanted = os.DirEntry[str].is_dir if folders else os.DirEntry[str].is_file
         try:
-            return [entry.name for entry in self.entries(*parts) if entry.folder == folders]
+            with self._folder(parts) as folder, os.scandir(folder) as listing:  # unlike `entries`, without a stat each
+                names = [item.name for item in listing if is_wanted(item, follow_symlinks=False)]
+            return sorted(filter(allowed, names))
         except Absent:
             return []
 
