@@ -1,7 +1,7 @@
 """The settings of one run. The same config, seed and code repeat the same schedule and requests.
 
-Each field is declared once, here, together with its command-line option: the commands, the command that repeats a run
-and the table in docs/reference/commands.md are made from it.
+Each field is declared once, here, together with its command-line option: the commands, their help, and the command
+that repeats a run are made from these fields.
 """
 
 import math

@@ -1,4 +1,4 @@
-"""The one loop of `run`, `campaign`, `hunt`, `shrink` and `replay`. They differ only in their supply of jobs."""
+"""The one loop of `run`, `campaign`, `hunt`, `shrink` and `replay`. Each command has its own supply of jobs."""
 
 import time
 from collections.abc import Callable, Iterator, Sequence

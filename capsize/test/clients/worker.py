@@ -1,6 +1,6 @@
 """One client of a test: it is pinned to a node, asks one operation at a time, and records each before and after.
 
-Every operation of a history goes through a worker, which alone decides the outcome.
+The load and the requests of scenarios go through workers, which decide the outcomes. Probes and warm-ups do not.
 Outcomes are Jepsen's (docs/reference/history-format.md). After `info` the client continues under a new process id,
 because the old process may still be carrying out the operation.
 """
