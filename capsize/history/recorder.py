@@ -40,7 +40,7 @@ class Recorder:
         self.scripted: set[Value] = set()
         """The keys of the objects of scripts."""
         self._sent: set[str] = set()
-        """Secrets that the workload sends as its data. They stay: a mask in their place would change the verdict."""
+        """Secrets that the workload sends as its data. A mask in place of these secrets would change the verdict."""
         self._clock = clock
         self._lock = threading.Lock()
         self._index = 0

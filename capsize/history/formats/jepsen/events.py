@@ -231,7 +231,7 @@ class _Values:
         )
 
     def _read_requests(self, events: Events) -> dict[int, Any]:
-        """Call transactions "txn", and remove the arguments of reads; return those that their answers must repeat."""
+        """Name transactions "txn", and remove the arguments of reads; return the arguments that answers must repeat."""
         arguments: dict[int, Any] = {}
         for at, (kind, f, value) in enumerate(zip(events.type, events.f, events.value, strict=True)):
             if kind != "invoke" or value is None or f == "txn":
@@ -262,7 +262,7 @@ class _Values:
                 raise self._pairing.error(f"{problem}; expected a {f} that asks for nothing, or for [key nil]", line)
 
     def _refuse_other_keys(self, events: Events, rows: Sequence[int]) -> None:
-        """Raise HistoryError if an operation was answered for another key than that of its call."""
+        """Raise HistoryError if an operation has one key in its call and another key in its answer."""
         table, asked = self._pairing.table, self._pairing.key
         for line, kind, f, row, key in zip(events.line, events.type, events.f, rows, events.key, strict=True):
             if kind == "ok" and table.find(key) != asked[row]:

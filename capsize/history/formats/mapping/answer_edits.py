@@ -19,7 +19,7 @@ class AnswerEdits:
 
     result      the new result of each row
     reads       the rows that become reads of their result
-    pending     those of them whose write also stays, with an unknown outcome
+    pending     the rows of `reads` whose write also stays, with an unknown outcome
     """
 
     def __init__(self, history: History) -> None:

@@ -80,7 +80,7 @@ class Apart(NamedTuple):
 class EventNames:
     """Gives the events of one file our names and words.
 
-    `own`: they are those of `history.jsonl`, with the answer in `result`. Jepsen's have the answer in `value`.
+    With `own`, events have the answer in `result`, as in `history.jsonl`. Jepsen's events have it in `value`.
     """
 
     def __init__(self, path: Path, chosen: Chosen, omitted: Omissions, *, own: bool) -> None:

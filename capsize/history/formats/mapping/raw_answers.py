@@ -18,8 +18,9 @@ def fields_result(
 ) -> Value:
     """Return the result of an operation with these fields; None without any.
 
-    The last three are those of a cas. `applied`: a field says whether it swapped. `ended`: its outcome or error does,
-    or Jepsen's value. `failed`: the outcome and the reason that it has unless its previous value is an answer.
+    The last three arguments describe a cas. `applied` is whether the cas swapped according to a field, and `ended`
+    according to the outcome, the error, or Jepsen's value. `failed` is the outcome and the reason of the cas, unless
+    the previous value turns out to be an answer.
     """
     flags = ("applied", applied), ("ended", ended), ("failed", failed), ("found", found)
     entries: list[tuple[str, Any]] = [entry for entry in flags if entry[1] is not None]

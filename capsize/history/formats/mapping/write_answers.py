@@ -57,7 +57,7 @@ def with_write_answers(
 
 
 def _alike(history: History, rows: list[int]) -> list[list[int]]:
-    """Return groups of cas with the same answer. Those that say what they found stay alone."""
+    """Return groups of cas with the same answer. A cas that reports the value it found is a group by itself."""
     by_result: dict[int, list[int]] = {}
     for row, code in zip(rows, history.columns.result[rows].tolist(), strict=True):
         by_result.setdefault(code, []).append(row)
@@ -78,7 +78,7 @@ class _WriteAnswers:
         self.history, self.chosen, self.omitted = history, chosen, omitted
         self.all_names = names
         self.names = names if chosen.function is None else {}
-        """The fields that may be fillers; those of a function are not."""
+        """The fields that may be fillers. A field that a user's function returns is no filler."""
         self.edits = AnswerEdits(history)
         self.written = written_values(history)
         self.are_single = "append" not in history.asked and not any(isinstance(each, tuple) for each in self.written)
@@ -127,7 +127,7 @@ class _WriteAnswers:
         return value
 
     def _with_previous(self, by_operation: Mapping[str, list[int]]) -> set[str]:
-        """Return the operations that report the previous value: not those that only have null or their argument."""
+        """Return the operations that report the previous value. Only null or their own argument does not count."""
         given = {f: rows for f, rows in by_operation.items() if any("previous" in self.entries[row] for row in rows)}
         if "previous" not in self.names:
             return set(given)

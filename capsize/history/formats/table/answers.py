@@ -250,7 +250,7 @@ class Answers:
         ends.outcome[rows & self.f.are(LOCKED) & ~truths.astype(bool)] = INFO
 
     def _give_types(self) -> tuple[Cells | None, Cells | None]:
-        """Give all values their types together; return the old values of cas, and those that writes replaced."""
+        """Give all values their types together; return the old values of cas, and the values that writes replaced."""
         optional: tuple[Part, ...] = ("old", "previous")
         more: list[Part] = [part for part in optional if part in self.parts]
         columns, joined = [self.value, self.result, *(self.parts[part] for part in more)], "append" in self.f.words

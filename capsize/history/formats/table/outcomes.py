@@ -207,7 +207,7 @@ class Outcomes:
         self.outcome[rows] = OK
 
     def _read_outcomes(self, column: Cells, ended: Mask, words: Mask) -> None:
-        """Read the column of outcomes. Its digits 1 and 0 are true and false only if it is called so."""
+        """Read the column of outcomes. The digits 1 and 0 mean true and false only if the column's name says so."""
         name = self.names.get("outcome", "")
         boolean = not name or is_flag_name(name) or "outcome" in self.chosen.fields
         confirmed = words & ~filled(column) & ~self.reads
@@ -248,7 +248,7 @@ class Outcomes:
     def _without_outcome(self, column: Cells) -> Mask:
         """Return the rows that the column of outcomes does not speak of, as if `ok` answers only writes.
 
-        These are of a kind of operation that has answers and never an outcome, or for reads never a success.
+        Each such row is of a type of operation that has answers and never an outcome, or for reads never a success.
         """
         without = np.zeros(len(column), dtype=bool)
         codes, items = numbered(column)
@@ -323,7 +323,7 @@ class Outcomes:
             self.result[rows] = None
 
     def _read_errors(self, column: Cells) -> None:
-        """Read the column of errors. They decide the outcome if there is no column for it, or if `--word` says how."""
+        """Read the column of errors. Errors decide the outcome if no column has outcomes, or if `--word` says how."""
         for item, rows in groups(column, filled(column)):
             meaning = self.chosen.error(item)
             if meaning != "false" and (meaning or plain(item)) in NO_ERROR | ({"true"} if meaning else set()):
