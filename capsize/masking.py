@@ -23,7 +23,7 @@ MAX_BEFORE = 200
 _ORDINARY = re.compile(r"[\d.:-]+|(?=.{,15}$)[A-Za-z][a-z]*([ _-][a-z]+)?")
 """A number, or one or two plain words."""
 _ASSIGNS = r"""(?:\\?["']?\s*[:=,]\s*\\?["']|\s*[:=]\s*|\s+'?|>)"""
-"""What stands between a name and its value. It never matches before a number in JSON, where a mask is invalid."""
+"""The text between a name and its value. The pattern never matches before a number in JSON, where a mask is invalid."""
 
 
 class Reach(IntEnum):

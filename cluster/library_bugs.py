@@ -35,7 +35,7 @@ LIBRARY_BUGS: Mapping[str, tuple[KnownBug, ...]] = {
 
 
 def bugs_of_libraries(libraries: Mapping[str, str]) -> list[KnownBug]:
-    """Return the bugs of these libraries (name -> version). They hold for any release of the server."""
+    """Return the bugs of these libraries (name -> version). The server's own release does not matter."""
     return [
         replace(bug, since="", fixed_in=())
         for library, version in libraries.items()

@@ -1,4 +1,4 @@
-"""Which unknown results a busy machine can cause. Only these may be excused by a further try."""
+"""Which unknown results a busy machine can cause. A further try excuses no other unknown result."""
 
 from pathlib import Path
 

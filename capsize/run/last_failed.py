@@ -15,7 +15,7 @@ from capsize.run.selection import Selection
 from capsize.run.test import AGED, LIBRARY, RANDOM
 
 NOT_INHERITED = ("seed", "name", "stop_at_anomaly", "ssh", "ignores_anomalies")
-"""These change no test, apart from the seed. And no stored file may say which hosts capsize logs in to."""
+"""Settings that --last-failed does not take from a record. No stored file may say which hosts capsize logs in to."""
 SEEDED = (AGED, GENERATED, LIBRARY, RANDOM)
 """The seed chooses the faults of these tests, so with another seed they are other tests."""
 
@@ -105,7 +105,7 @@ def _inherit[T: RunConfig | SchedulePattern](given: T, stored: T) -> T:
 
 
 def _settings(config: RunConfig) -> str:
-    """Return what tells two tests of one name apart. For three options, it matters whether they are given at all."""
+    """Return the settings that tell two tests of one name apart. Three options differ if only one test gives them."""
     given = tuple(name for name in config.given if name in ("workload", "time_limit_s", "nodes"))
     backend = "auto" if config.backend == "ssh" else config.backend
     return replace(config, seed=0, name="", stop_at_anomaly=False, backend=backend, ssh=Ssh(), given=given).command()

@@ -32,12 +32,12 @@ SCRIPTED_RUNS, RANDOM_RUNS = 32, 48
 
 @dataclass(frozen=True, slots=True)
 class PlayLibrary:
-    """The task that simulates the library. It stores only the first invalid run, below `root`."""
+    """The task that simulates the library, and stores the first invalid simulation below `root`."""
 
     root: Path
     ignore: tuple[str, ...] = ()
     keeps_pass: bool = False
-    """Whether it otherwise stores a valid run, because no other test can give the run a folder."""
+    """Whether to store a valid simulation if none is invalid, because no other test can give the run a folder."""
 
     def execute(self, test: Test, /) -> TestResult:
         """Play the most promising scripts, and then random runs."""

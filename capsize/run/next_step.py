@@ -1,4 +1,4 @@
-"""The command to run after a run. Its record has it, so the terminal and the page show the same one."""
+"""The command to run after a run. The run's record has the command, so the terminal and the page agree."""
 
 import shlex
 from dataclasses import fields, replace
@@ -82,7 +82,7 @@ def _faults_of(config: RunConfig) -> tuple[object, ...]:
 
 
 def _test_of(run: StoredRun) -> tuple[object, ...]:
-    """Return what tells one test from another. Release and options do not count: changing them may be the fix."""
+    """Return the settings that identify a test, without release and options: a change of either may be the fix."""
     config, name = run.facts.child("config"), run.facts.child("attributes").get("name")
     system = config.get("system"), name, config.child("options").get("bin")
     return system, run.facts.array("nodes"), config.get("workload")

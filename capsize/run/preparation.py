@@ -33,7 +33,7 @@ class Preparation:
         return plans
 
     def listing(self, config: RunConfig) -> Listing:
-        """Return what lists the tests of a run. Raises as `check`, and AdapterError if the system cannot be built."""
+        """Return the listing of a run's tests. Raises as `check`, and AdapterError if the system cannot be built."""
         plan, *_ = self.check(config)
         if (key := (config.system, plan.config.backend, config.disk)) not in self._built:
             self._built[key] = prepared_backend(

@@ -15,7 +15,7 @@ LONG_S = 20.0
 
 @dataclass(frozen=True, slots=True)
 class Test:
-    """One test. With `obstacle`, it does not apply."""
+    """One test. A test with an `obstacle` does not apply."""
 
     __test__ = False  # for pytest
 
@@ -23,19 +23,19 @@ class Test:
     config: RunConfig
     setup: Setup
     scenario: str | None = None
-    """The scenario that it plays, if it is that and no more."""
+    """The scenario that the test plays; None if the test plays several, or none."""
     estimate_s: float = LONG_S
     obstacle: str | None = None
     is_extra: bool = False
-    """Whether it comes from the generator. It may then be missed without a further try."""
+    """Whether the generator made the test. Such a test gets no further try after a miss."""
     usual_workload: str | None = None
-    """That of its run, if it has another one that no test has tried yet. Adapters need not say which ones work."""
+    """The run's workload, if the test has an untried workload instead. Adapters need not say which workloads work."""
     schedule: Schedule | None = None
     """None if the planner builds the schedule from the faults of `config`."""
     is_variant: bool = False
-    """Whether shrinking has changed it, perhaps into a cluster that cannot start. That is no error."""
+    """Whether shrinking has changed the test. A variant whose cluster cannot start is no error."""
 
 
 def seed_for(seed: int, *names: str | int) -> int:
-    """Return the seed of a test, or of its further try. It is short, like that of a run."""
+    """Return the seed of a test, or of a further try. The seed is as short as a run's."""
     return stream(seed, "test", *names).randrange(1_000_000)

@@ -71,7 +71,7 @@ def read_changes(paths: Iterable[Path], *words: str) -> Iterator[dict[str, Any]]
 
 
 def _parse_changes(line: bytes, words: Sequence[str]) -> list[dict[str, Any]]:
-    """Return those events of `parse_events` that are one of `words` or change the state."""
+    """Return the events of a line that are named in `words`, or that change the state."""
     item = parse_object(line) or {}
     inside, first = item.pop("evs", [{}]), item.get("lc", 0)
     try:

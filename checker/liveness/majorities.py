@@ -128,7 +128,7 @@ class Majorities:
         return max(times)
 
     def _outages(self, node: str, until_ns: int) -> list[Span]:
-        """Return the times in which faults hit the node, as far as they were over; those that overlap are one."""
+        """Return the merged spans in which faults hit the node, as far as these spans ended by `until_ns`."""
         spans: list[Span] = []
         for fault in self._faults:
             if node in fault.targets and fault.facts.layer != "request":

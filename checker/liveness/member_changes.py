@@ -109,7 +109,7 @@ class MemberChanges:
         return {node for node, lines in last_seen if lines and _is_down(lines[-1], node)}
 
     def joining(self, time_ns: int) -> set[str]:
-        """Return the nodes that are being added. They may already lead, but no majority can count on them."""
+        """Return the nodes that are being added. Such a node may already lead, but no majority can count on it."""
         return {change.node for change in self._at(time_ns) if change.stage is Stage.ADDING}
 
     def possibly_removed(self, working: Collection[str], time_ns: int) -> Iterator[set[str]]:

@@ -188,7 +188,7 @@ class DescribedSystem(System, KeepsClients):
         return ()
 
     def _launched(self, node: Node, command: Command, init: Sequence[str]) -> Command:
-        """Return what the agent starts, so that `command` runs, and `init` before it if the node has no data."""
+        """Return the command for the agent: `command`, preceded by `init` if the node has no data."""
         return command.with_init(init, node.data_dir) if init else command
 
     def _stacks(self, node: Node) -> tuple[str, ...]:
@@ -199,7 +199,7 @@ class DescribedSystem(System, KeepsClients):
         return node_table(self.description, node.role)
 
     def _values_with_peers(self, node: Node) -> dict[str, str]:
-        """Return the values of the placeholders in `node.command`, with those that name other nodes."""
+        """Return the values of the placeholders in `node.command`, including the lists of other nodes."""
         values, table = self._values(node), self._table(node)
         for role in self.description.get("roles", {}):
             values[f"count.{role}"] = str(sum(peer.role == role for peer in self.nodes))
@@ -231,7 +231,7 @@ class DescribedSystem(System, KeepsClients):
         self._forced[node.name] = node.process().pid
 
     def restore_as_founder(self, node: Node, backup: bytes) -> None:
-        """Request `restore`. All nodes found the new cluster, also those that had joined the old one."""
+        """Request `restore`. All nodes found the new cluster, even the nodes that had joined the old cluster."""
         self.hook_requests.call(REQUESTS["restore"], (node, backup))
         self._joined.discard(node.name)
 

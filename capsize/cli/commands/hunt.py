@@ -245,7 +245,7 @@ def _simulator(
 def _clean_up_crashed_runs(folder: Path) -> None:
     """Remove what crashed runs of this hunt left on this machine.
 
-    Its store lacks the runs that a killed worker executed, so all runs go whose process is certainly dead.
+    The hunt's store lacks the runs of a killed worker, so the leftovers of every dead process are removed.
     """
     from capsize.cluster.backends.cleanup import cleanup
 

@@ -214,7 +214,7 @@ class Load:
         return missing + len(requests) * len(without_worker)
 
     def close(self) -> None:
-        """Disconnect every client. Those that do not return in time are left behind."""
+        """Disconnect every client. A client that does not return in time is left behind."""
         self.end()
         close_clients(self._workers)
 

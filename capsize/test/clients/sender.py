@@ -1,4 +1,4 @@
-"""Sends the single requests of a test: those of scenarios, scripts, probes and a test's own clients.
+"""Sends single requests for scenarios, scripts, probes and a test's own clients.
 
 A *route* yields the nodes that get the tries of one request, and waits between them.
 """

@@ -93,7 +93,7 @@ def _digest_of_file(path: Path, changed_ns: int, size: int) -> str:
 
 
 def _files_of_node(node: Node) -> Iterator[Path]:
-    """Yield the files of this machine that the node's command names. Those in its own folder change with each run."""
+    """Yield the local files that the node's command names, except in the node's folder, which each test makes anew."""
     if node.started_with is not None:
         argv = ["python" if word == node.python else word for word in node.started_with.argv]
         files = files_of_command(argv, Path(node.started_with.cwd or node.root))

@@ -118,7 +118,7 @@ class TestRecord:
         )
 
     def add_clock(self, origin_ns: int) -> None:
-        """Add what relates the times in the nodes' traces and logs to those of the test."""
+        """Add the offsets that convert the times in the nodes' traces and logs to the test's clock."""
         self.update(origin_ns=origin_ns, wall_offsets_ns=[wall_offset_ns()])
 
     def write_schedule(self, schedule: Schedule) -> None:

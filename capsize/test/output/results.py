@@ -1,4 +1,4 @@
-"""Checks a finished test, and writes its verdict, issue and report. It needs only the folder, not the cluster."""
+"""Checks a finished test, and writes its verdict, issue and report. The test's folder suffices for that."""
 
 import logging
 from collections.abc import Callable
@@ -26,7 +26,7 @@ def preload() -> None:
 
 
 def proves_stall(folder: Path, workload: Workload) -> bool:
-    """Return whether the finished history proves a stall. That needs no file of the nodes, so they may still run."""
+    """Return whether the finished history proves a stall. The check reads no file of the nodes, which may still run."""
     from capsize.analysis.checkers import CHECKERS
     from capsize.analysis.evidence import Evidence
 
