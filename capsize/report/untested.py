@@ -20,7 +20,8 @@ def untested_lines(rows: Sequence[ResultRow], label_width: int = 10) -> list[str
         tests = _grouped((row.reason or "", row.name) for row in rows if row.result == result)
         texts = [f"{_sentence(len(names), reason)} · {_some(names)}" for reason, names in tests.items()]
         lines += _labelled(f"  {result}".ljust(label_width), texts)
-    skips = [(name, str(reason), row.name) for row in rows for name, reason in row.skipped_conditions.items()]
+    played = (row for row in rows if row.result != Result.SKIPPED)
+    skips = [(name, str(reason), row.name) for row in played for name, reason in row.skipped_conditions.items()]
     texts = []
     for reason, names in _grouped((reason, name) for name, reason, _ in skips).items():
         number = len({test for _, other, test in skips if other == reason})

@@ -38,6 +38,11 @@ def test_conditions_that_the_server_could_not_take_are_grouped_by_reason():
     assert untested_lines(rows) == ["  without +large, +odd in 2 tests: it takes no texts"]
 
 
+def test_a_test_that_is_skipped_for_its_conditions_is_listed_once():
+    row = ResultRow("a+large", Result.SKIPPED, "it takes no texts", skipped_conditions={"large": "it takes no texts"})
+    assert untested_lines([row]) == ["  skipped 1 test: it takes no texts · a+large"]
+
+
 def test_many_passes_are_only_counted():
     assert len(screen(*passed(75))) == 1
     assert len(screen(*passed(3))) == 4
