@@ -2,6 +2,7 @@
 
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 from unittest.mock import Mock
 
 import pytest
@@ -14,7 +15,7 @@ from capsize.history.suite_record import Result
 from capsize.report.ci_cases import case_of_run
 from capsize.report.junit import junit_xml
 from capsize.report.suite_text import suite_lines
-from capsize.run.conclusion import final_record
+from capsize.run.conclusion import final_record, record_so_far
 from capsize.run.listing import Listing
 from capsize.run.playing import PlayTest
 from capsize.run.result import TestResult
@@ -101,6 +102,18 @@ def test_the_reason_of_an_earlier_try_is_in_every_output(play, tmp_path):
     stored = [path.read_text() for path in (tmp_path / store.SUITES).iterdir()]
     texts = [*stored, "".join(suite_lines(record, tmp_path)), junit_xml([case_of_run(record, {}, tmp_path)], name="")]
     assert ["try 1 unknown: the machine stood still" in text for text in texts] == [True] * 4
+
+
+def test_the_end_of_a_run_lists_skipped_conditions_but_no_earlier_miss(tmp_path, monkeypatch):
+    ScriptedTests(monkeypatch, {})
+    listing = Listing(RunConfig(seed=1, faults=("restart", "lost-tail")))
+    suite = Suite(listing, PlayTest(tmp_path), selection=Selection())
+    passed = TestResult(Result.PASSED, skipped_conditions={"large": "it takes no texts"})
+    tries = Mock(played=TestResult(Result.MISSED, "too late")), Mock(played=passed)
+    suite.entries["restart"] = replace(suite.entries["restart"], played=passed, tries=tries)
+    text = "\n".join(suite_lines(record_so_far(suite), tmp_path, lists_passed=False))
+    assert "without +large in 1 test: it takes no texts" in text
+    assert "too late" not in text
 
 
 def test_a_stall_is_printed_before_it_is_confirmed(play):
