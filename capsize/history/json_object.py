@@ -52,7 +52,9 @@ class JsonObject(dict[str, Any]):
         return [JsonObject(item) for item in self.array(name) if isinstance(item, Mapping)]
 
 
-_READERS: Mapping[object, Callable[[JsonObject, str], Any]] = {
+type Reader = Callable[[JsonObject, str], Any]
+
+_READERS: Mapping[object, Reader] = {
     str: JsonObject.text,
     str | None: lambda stored, name: stored.text(name) or None,
     int: lambda stored, name: stored.whole(name) or 0,
@@ -65,7 +67,9 @@ _READERS: Mapping[object, Callable[[JsonObject, str], Any]] = {
 }
 
 
-@cache
-def _readers(kind: Any, /, *left_out: str) -> list[tuple[str, Callable[[JsonObject, str], Any]]]:
-    """Return the fields of a dataclass with their readers. A list of runs reads thousands of rows."""
+def _field_readers(kind: type, *left_out: str) -> list[tuple[str, Reader]]:
+    """Return the fields of a dataclass, each with its reader."""
     return [(name, _READERS[hint]) for name, hint in get_type_hints(kind).items() if name not in left_out]
+
+
+_readers: Callable[..., list[tuple[str, Reader]]] = cache(_field_readers)
