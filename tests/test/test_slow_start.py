@@ -9,7 +9,7 @@ from capsize.test.running import RunningTest
 
 
 def session_of(start_timeout_s, *waits):
-    session = RunningTest(Mock(), Mock())
+    session = RunningTest(Mock(config=Mock(condition_names=())), Mock())
     session.plan.system.start_timeout_s, session.plan.config.recovery_timeout_s = start_timeout_s, 30.0
     session.cluster = Mock(wait_ready=Mock(side_effect=waits))
     return session

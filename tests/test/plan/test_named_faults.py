@@ -25,7 +25,11 @@ def execute(tmp_path, monkeypatch):
     """Return a function for a run whose trial of a skip fails. It returns the run, and the faults of its schedule."""
 
     def trial(test):
-        return SimpleNamespace(try_skip=lambda: "it counts ticks") if "skip" in test.plan.needs and not test.clients.loads else None
+        return (
+            SimpleNamespace(try_skip=lambda: "it counts ticks")
+            if "skip" in test.plan.needs and not test.clients.loads
+            else None
+        )
 
     def place(plan, label):
         return CreatedCluster(cluster_of(World(), plan.system, ("processes", "skip", "clock", "monotonic")), "fake")
