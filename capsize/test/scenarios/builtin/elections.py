@@ -26,6 +26,10 @@ ROUNDS = 4
 SLOW_SHARE, SLOW_ELECTIONS = 0.3, 2.5
 """The first delay of messages, and the wait for a candidate, in elections. If no node stands, the next round has less
 delay: a pre-vote fails if its answers come after the timeout."""
+RIVALS_SHARE = 0.45
+"""The first delay of messages to the deciding voter, in elections. Its replies are not delayed, so it can be longer."""
+HEAD_START_SHARE = 0.4
+"""By this share of an election a rival starts before the voter: it times out first, but the voter listens by then."""
 HELD_S, HELD_SYNCS = 10.0, 100
 """Enough to keep a node from syncing anything during an election."""
 
@@ -114,6 +118,46 @@ def remembered_vote(session: Session) -> None:
             if term is not None:
                 _expect_vote(session, node, term, vote)
     session.examine(node, objects)
+    if vote is None:
+        _ask_again(session, node, crash)
+
+
+def _ask_again(session: Session, node: Node, crash: str) -> None:
+    """Let a node decide an election, and restart it just before a rival stands in that same term.
+
+    If it votes again, the term has two leaders. A pre-vote stops the rival unless the node has forgotten the term, too.
+    """
+    objects, election_s = session.objects(3).fill(), session.election_s()
+    session.lead(session.others(node)[0])
+    session.caught_up()
+    behind, away = session.sides(node)
+    rival, rival_term = away[0], _term(session, away[0])
+    with contextlib.ExitStack() as apart:
+        with session.cut(node, away):
+            objects[:1].change(rival)  # so `node` cannot win
+            apart.enter_context(session.cut(behind, away))
+            rivals_down = session.nemesis.strike("kill", on=away)
+        with session.delay(node, 1000 * election_s * SLOW_SHARE):
+            winner = session.until(partial(_find_winner, session, (behind, []), {}), 4 * SLOW_ELECTIONS * election_s)
+            down = session.nemesis.strike(crash, on=node)  # before the winner's entry, which would stop a second vote
+            unheard = apart.enter_context(session.cut(node, behind))
+        if winner and winner.term and rival_term and rival_term < winner.term - 1:  # it must count up by its timeouts
+            session.nemesis.heal(rivals_down)
+            session.await_start(rival)
+            behind_s = 2 * election_s * (winner.term - rival_term)
+            session.until(partial(_has_entered, session, rival, winner.term - 1), behind_s)
+            rivals_down = session.nemesis.strike("kill", on=away)
+        started = session.beside(partial(session.nemesis.heal, rivals_down))
+        session.sleep(HEAD_START_SHARE * election_s)
+        session.nemesis.heal(down)
+        started.result()
+        session.await_start(node)
+        second = session.until(partial(_find_winner, session, (away, []), {}), SLOW_ELECTIONS * election_s)
+        if winner and second and winner.term == second.term:
+            session.nemesis.heal(unheard)
+            _write_through_each(session, objects, session.nodes_of(winner.node, second.node))
+    session.caught_up()
+    objects.examine()
 
 
 def _has_voted_for_another(session: Session, node: Node) -> bool:
@@ -161,31 +205,40 @@ def _expect_vote(session: Session, node: Node, term: int, vote: str | None) -> N
 
 
 def longer_log(session: Session) -> None:
-    """A long log of an old term stands against a short log of a later term, which has a committed entry more."""
-    objects, election_s = session.objects(TAIL).fill(), session.election_s()
-    old = session.subject_leader()
+    """A long log of an old term stands against a short log of a later term, which has a committed entry more.
+
+    The long log must ask first. So its node learns the later term from followers that still hear their leader, and is
+    already standing when they restart with a whole timeout ahead of them.
+    """
+    objects, election_s = session.objects(TAIL + 1).fill(), session.election_s()
+    old, tail = session.subject_leader(), objects[:TAIL]  # an open command would explain the loss of a later one
     stale, old_term = _minority_with(session, old), _term(session, old)
     session.start_clients(old, TAIL)
     with contextlib.ExitStack() as cuts:
-        with contextlib.ExitStack() as isolation:
-            isolation.enter_context(session.cut(stale))
-            for _ in range(TAIL // len(objects)):
-                objects.submit(old)
+        with session.cut(stale):
+            for _ in range(TAIL // len(tail)):
+                tail.submit(old)
             new = session.leader(without=stale)
             session.require(objects[-1:].add(new), f"no command succeeded under {new.name}")
-            long, short, term = _last_index(session, old), _last_index(session, new), _term(session, new)
+            away = [new, *session.others(new, stale)][: len(stale)]
+            voter = (voters := session.others(stale, away))[0]
+            long, short, term = _last_index(session, old), _last_index(session, voter), _term(session, voter)
             session.require(not long or not short or long > short, f"the log of {old.name} was not the longer one")
-            away = session.others(new, stale)[: len(stale)]
-            cuts.enter_context(session.cut(away))
-            session.restart(new, wait=True)
-            with _paused(session, new):  # so `old` asks first
-                isolation.close()
-                session.sleep(2 * election_s)
-        saw = {old.name: {"term": old_term, "last_index": long}, new.name: {"term": term, "last_index": short}}
+            cuts.enter_context(session.cut(stale, away))
+        saw = {old.name: {"term": old_term, "last_index": long}, voter.name: {"term": term, "last_index": short}}
         sizes = f" ({long} entries against {short})" if long and short else ""
-        session.reached(old, f"had the longer log{sizes}, and {new.name} the later term", saw=saw)
+        session.reached(old, f"had the longer log{sizes}, and {voter.name} the later term", saw=saw)
+        session.until(partial(_has_entered, session, old, term), 4 * election_s)
+        with session.nemesis("kill", on=voters):
+            cuts.enter_context(session.cut(away))
         objects.query(_successor(session, old, term, away))
     session.examine(old, objects)
+
+
+def _has_entered(session: Session, node: Node, term: int | None) -> bool:
+    """Return whether a node is in this term or a later one; without terms, whether it stands for a new one."""
+    status = session.status(node)
+    return status.role == "candidate" if term is None else (status.term or 0) >= term
 
 
 def await_deposition(session: Session, old: Node, term: int | None) -> bool:
@@ -344,15 +397,21 @@ def _outcome(session: Session, nodes: list[Node], after: int | None) -> tuple[li
 
 
 def rival_candidates(session: Session) -> None:
-    """Two candidates of one term cannot reach each other, and both need the vote of the same node."""
+    """Two candidates of one term cannot reach each other, and both need the vote of the same node.
+
+    Both must stand before either has won: once the voter has the winner's first entry, its log refuses the other. And
+    the loser must still be in that term, or it would ignore a second vote.
+    """
     if len(session.voters()) % 2 == 0:
         raise Refused("with an even number of voters, no single node decides between two candidates")
     objects, election_s = session.objects(4).fill(), session.election_s()
-    for _ in range(ROUNDS):
+    for number in range(ROUNDS):
         old = session.subject_leader()
         voter, left = session.others(old)[-1], _minority_with(session, old)
         sides = left, session.others(voter, left)
-        old_term = _term(session, old)
+        old_term, delay_s = _term(session, old), election_s * RIVALS_SHARE / 2 ** (number / 3)
+        contests: dict[int | None, list[Node]] = {}
+        find_winner = partial(_find_winner, session, sides, contests)
         with contextlib.ExitStack() as apart:
             with contextlib.ExitStack() as paused:
                 with session.cut(voter):
@@ -363,32 +422,36 @@ def rival_candidates(session: Session) -> None:
                     session.restart(session.others(voter), wait=True)
                     if _has_resumed(session, old, old_term):
                         raise Refused("a restarted leader resumes its term, so it never stands against a rival")
-                apart.enter_context(session.delay(voter, 100 * election_s))  # both ask before either has won
-                session.sleep(2 * election_s)
-            contest = session.until(partial(_contest, session, sides, old_term), 2 * election_s)
-            if not contest and old_term is not None:  # a status without a term may name no candidate either
+                apart.enter_context(session.delay(voter, 1000 * delay_s))
+                session.until(find_winner, 2 * election_s)
+            winner = session.until(find_winner, 2 * SLOW_ELECTIONS * election_s)
+            term = None if winner is None or old_term is None else winner.term
+            if old_term is None:  # such a status may name no candidate either, so the test is only played
+                session.reached(voter, "had the deciding vote between two sides that could not reach each other")
+            elif term in contests and all(session.status(each).term == term for each in contests[term]):
+                one, other = (each.name for each in contests[term])
+                event = f"had the deciding vote between {one} and {other}, which stood together in term {term}"
+                session.reached(voter, event, saw={one: {"term": term}, other: {"term": term}})
+            else:
                 continue
-            leaders, term = contest or ([], None)
-            event = f"was asked by two candidates{f' of term {term}' if term else ''}"
-            session.reached(voter, event, saw={voter.name: {"term": term}})
-            _write_through_each(session, objects, leaders)
+            if leaders := session.until(partial(_leaders_of_one_term, session), 2 * delay_s):
+                _write_through_each(session, objects, leaders)
         session.caught_up()
         objects.examine()
         return
-    session.require(False, f"no two nodes stood in the same term in {ROUNDS} elections")
+    session.require(False, f"no two nodes stood together in {ROUNDS} elections")
 
 
-def _contest(
-    session: Session, sides: tuple[list[Node], list[Node]], after: int | None
-) -> tuple[list[Node], int | None] | None:
-    """Return the leaders of a term later than `after` in which a node of each side has stood, and that term."""
+def _find_winner(
+    session: Session, sides: tuple[list[Node], list[Node]], contests: dict[int | None, list[Node]]
+) -> NodeStatus | None:
+    """Return the status of a node that leads. If a node of each side stands in one term, add both to `contests`."""
     statuses = {each: session.status(each) for each in (*sides[0], *sides[1])}
     for pair in itertools.product(*sides):
         one, other = (statuses[each] for each in pair)
-        is_new = after is None or (one.term == other.term and (one.term or 0) > after)
-        if is_new and {one.role, other.role} in ({"leader"}, {"leader", "candidate"}):
-            return [each for each in pair if statuses[each].role == "leader"], None if after is None else one.term
-    return None
+        if one.role == other.role == "candidate" and one.term == other.term:
+            contests[one.term] = list(pair)
+    return next((each for each in statuses.values() if each.role == "leader"), None)
 
 
 @contextlib.contextmanager
