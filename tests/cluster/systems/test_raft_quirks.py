@@ -12,6 +12,31 @@ from capsize.raft.quirks import catalogue
 
 pytestmark = [pytest.mark.slow, pytest.mark.realtime, pytest.mark.timeout(960)]
 EVERY_QUIRK = pytest.mark.parametrize("quirk", [quirk.name for quirk in catalogue()])
+TOGETHER = (
+    (
+        "elections.priority",
+        "log.idle_noops",
+        "apply.defragments",
+        "errors.other_words",
+        "members.stabilization",
+        "backoff.growing",
+        "start.term_zero",
+        "messages.batched",
+    ),
+    (
+        "elections.never_stands",
+        "requests.held",
+        "reads.through_log",
+        "snapshots.throttled",
+        "start.waits_for_quorum",
+        "status.slow",
+        "stop.quiesces",
+    ),
+    ("elections.step_down_wait", "logs.late", "requests.rate_limit", "start.listens_late", "members.learners"),
+    ("elections.slow", "start.slow", "members.moving_votes"),
+    ("status.none",),
+)
+"""Quirks that one server can have at once, because none replaces what another one changes."""
 
 
 def run(store, quirk, *words, expect):
@@ -39,10 +64,15 @@ def test_a_leader_that_restarts_with_term_zero_is_valid_by_its_polls(tmp_path):
     assert not list(tmp_path.glob("latest/nodes/*/trace.jsonl"))
 
 
+def test_each_quirk_is_in_one_group():
+    assert sorted(name for group in TOGETHER for name in group) == sorted(quirk.name for quirk in catalogue())
+
+
 @pytest.mark.long
-@EVERY_QUIRK
-def test_a_default_run_is_valid(quirk, tmp_path):
-    run(tmp_path, quirk, expect=0)
+@pytest.mark.parametrize("quirks", TOGETHER, ids=lambda quirks: quirks[0])
+def test_a_default_run_is_valid(quirks, tmp_path):
+    """A default run plays every test, so each test meets each quirk."""
+    run(tmp_path, ",".join(quirks), expect=0)
 
 
 @pytest.mark.long
