@@ -67,8 +67,10 @@ STYLES: Mapping[str, Mapping[str, str]] = {
     "logged-reads": {"quirk": "reads.through_log"},
     "paper": {"pre_vote": "off", "check_quorum": "off", "protect_leader": "off"},
     "batches": {"quirk": "messages.batched"},
+    "bare": {"status": "role"},
 }
 """Common kinds of servers, as options. A test that works on one of them may miss its state on another."""
+STATUS_FIELDS = ("role", "term", "vote", "leader", "commit_index", "applied_index", "last_index", "base_index")
 READS = frozenset({"get", "read"})
 NEEDS_HOOKS = {
     "members": {"status"},
@@ -117,7 +119,8 @@ class ReferenceRaft(System):
         "disk_format": "1, or 2: the format of new log records and snapshots; for upgrades (--then disk_format=2)",
         "mutant": "bugs to plant, comma-separated (capsize list mutants)",
         "quirk": "behaviour that is unusual and correct, comma-separated (capsize list quirks)",
-        "style": "plain, logged-reads, paper (no pre-vote, no check of the quorum) or batches: sets other options",
+        "style": "plain, logged-reads, paper (no pre-vote or check of the quorum), batches or bare: sets other options",
+        "status": "the fields that the status has, e.g. role,term; by default all",
         "election_timeout_ms": "the range for random election timeouts, default 300-600",
         "heartbeat_ms": "the leader's heartbeat interval, default 50",
         "trace": "on, or off: do not record the nodes' events",
@@ -161,6 +164,7 @@ class ReferenceRaft(System):
         self._pasts: dict[str, Past] = {}
         self.disk_format = int(choice(options, "disk_format", ("1", "2")))
         self.fsync = choice(options, "fsync", ("on", "off")) == "on"
+        self.status_fields = _status_fields(str(options.get("status", "")))
         self.quirks = _find_quirks(str(options.get("quirk", "")))
         self.without = {hook for quirk in self.quirks for hook in quirk.without}
         """The optional hooks that its quirks take away."""
@@ -260,8 +264,7 @@ class ReferenceRaft(System):
 
     def status(self, node: Node) -> NodeStatus:
         status = self._status(node)
-        known = NodeStatus.__dataclass_fields__
-        return NodeStatus(**{name: value for name, value in status.items() if name in known})
+        return NodeStatus(status["node"], **{name: status[name] for name in self.status_fields})
 
     def traces(self, node: Node) -> tuple[str, ...]:
         return (TRACE,) if self.trace else ()
@@ -368,6 +371,15 @@ def _check_mutants(names: Sequence[str]) -> None:
         find(names)
     except UnknownMutant as error:
         raise UsageError(f"--opt mutant: {error}") from None
+
+
+def _status_fields(names: str) -> Sequence[str]:
+    """Return the fields of these names, separated by commas, or all. Raises UsageError for an unknown one."""
+    fields = [name for name in names.split(",") if name]
+    for name in fields:
+        if name not in STATUS_FIELDS:
+            raise no_such("field of the status", name, STATUS_FIELDS, flag="--opt status")
+    return fields or STATUS_FIELDS
 
 
 def _find_quirks(names: str) -> list[quirks.Quirk]:

@@ -1,12 +1,11 @@
 """The tests of the tests: each scenario fails on the mutants of its rows, and passes on the sound reference Raft.
 
-The commit chooses the style of server that CI plays, and the long tests play all others. A row that `seen_styles.json`
-does not list for that style is played on the plain server instead. A style can also make a mutant harmless, as reads
-through the log do with a bug in reads, so such a row may fail in the long tests.
+CI plays the plain style of server, and the long tests play the others. docs/reference/reference-raft.md lists the
+mutants that a style makes harmless, or hides from their test; those rows are not played.
 """
 
 import json
-import zlib
+import re
 from pathlib import Path
 
 import pytest
@@ -20,43 +19,35 @@ from capsize.history.cluster.scenarios import is_reached
 from capsize.nemesis.conditions import split_name
 from capsize.nemesis.rules import RULES, Caught
 from capsize.nemesis.scenario import SCENARIOS
-from capsize.test.origin.provenance import commit
 from capsize.test.plan.setup import Setup
 from capsize.test.runner import run
 from capsize.trace.packed import open_trace
 
 pytestmark = [pytest.mark.slow, pytest.mark.realtime, pytest.mark.fuse, pytest.mark.timeout(900)]
-SEEN = json.loads((Path(__file__).parent / "seen_styles.json").read_text())
-"""For each mutant, the styles in which its test has caught it; for each scenario, those in which it has passed."""
-CHOSEN = list(STYLES)[zlib.crc32((commit() or "").rstrip("+").encode()) % len(STYLES)]
-SEEDS = range(1, 13)
+MANUAL = Path(__file__).parents[2] / "docs" / "reference" / "reference-raft.md"
+EXCEPTIONS = {
+    (mutant, style)
+    for style, mutants in re.findall(
+        r"^\| `(\S+)` \| (.+) \| (?:harmless|not caught): ", MANUAL.read_text(), re.MULTILINE
+    )
+    for mutant in re.findall(r"`(\S+)`", mutants)
+}
+SEEDS = range(1, 21)
 """A row ends at its first success. Some depend on a race, which a busy machine seldom wins."""
 CAUGHT = [entry for rule in RULES for entry in rule.mutants if isinstance(entry, Caught)]
+NEEDS_ANOTHER_SERVER = {"leader/slow-apply/commands/few/plain/answers"}
+"""The reference Raft syncs no file but its log, so these scenarios never reach their state."""
 IN_TRACE = {"term": "term", "last_index": "last", "commit_index": "commit"}
 
 
-def marks_of(style, seen):
-    is_in_ci = style == (CHOSEN if CHOSEN in seen else "plain") and style in seen
-    return [] if is_in_ci else [pytest.mark.long]
+def row(subject, name, style):
+    return pytest.param(subject, style, marks=[] if style == "plain" else [pytest.mark.long], id=f"{name}-{style}")
 
 
-def mutant_rows():
-    for entry in CAUGHT:
-        seen = SEEN.get(entry.mutant, ["plain"])
-        for style in STYLES:
-            marks = marks_of(style, seen)
-            if style not in seen:
-                marks.append(pytest.mark.xfail(reason="it was never seen to be caught in this style", strict=False))
-            yield pytest.param(entry, style, marks=marks, id=f"{entry.mutant}-{style}")
-
-
-def sound_rows():
-    for name in SCENARIOS:
-        for style in STYLES:
-            marks = marks_of(style, SEEN.get(name, []))
-            if style not in SEEN.get(name, []):
-                marks.append(pytest.mark.xfail(raises=Refused, reason="this style may lack a hook", strict=False))
-            yield pytest.param(name, style, marks=marks, id=f"{name}-{style}")
+MUTANT_ROWS = [
+    row(entry, entry.mutant, style) for entry in CAUGHT for style in STYLES if (entry.mutant, style) not in EXCEPTIONS
+]
+SOUND_ROWS = [row(name, name, style) for name in SCENARIOS if name not in NEEDS_ANOTHER_SERVER for style in STYLES]
 
 
 def play(store, name, seed, **options):
@@ -80,27 +71,58 @@ def play(store, name, seed, **options):
     return run(config, store, Setup(last_checks=frozenset(), reports_pass=False))
 
 
-@pytest.mark.parametrize(("entry", "style"), list(mutant_rows()))
+def plays_of(finished):
+    """Return the record of each scenario of a run."""
+    evidence = Evidence(finished.folder, json.loads((finished.folder / "run.json").read_text()))
+    return [each for each in evidence.timeline.faults.values() if each.name in SCENARIOS and each.step]
+
+
+def require_failure(store, name, *, may_be_played=False, **options):
+    """Play a test until it fails. With `may_be_played`, a test that admits that it has no evidence is enough, too."""
+    plays = []
+    for seed in SEEDS:
+        finished = play(store, name, seed, trace="off", **options)
+        plays += plays_of(finished)
+        has_passed = any(map(is_reached, plays))
+        if finished.verdict.valid is False or (may_be_played and not has_passed and any(each.landed for each in plays)):
+            return
+    assert not has_passed, f"it passed {sum(map(is_reached, plays))} times on its mutant, and never failed"
+    raise Inconclusive(f"it missed its state: {[each.skipped for each in plays]}")
+
+
+def test_each_exception_names_a_row():
+    assert EXCEPTIONS
+    assert {(entry.mutant, style) for entry in CAUGHT for style in STYLES if style != "plain"} >= EXCEPTIONS
+
+
+@pytest.mark.parametrize(("entry", "style"), MUTANT_ROWS)
 def test_a_test_fails_on_its_mutant(entry, style, tmp_path):
-    seeds = SEEDS if style in SEEN.get(entry.mutant, ["plain"]) else SEEDS[:3]
-    runs = (play(tmp_path, entry.test, seed, style=style, mutant=entry.mutant, trace="off") for seed in seeds)
-    assert any(finished.verdict.valid is False for finished in runs)
+    require_failure(tmp_path, entry.test, may_be_played=style == "bare", style=style, mutant=entry.mutant)
 
 
-@pytest.mark.parametrize(("name", "style"), list(sound_rows()))
+@pytest.mark.long
+def test_a_test_fails_on_its_mutant_that_votes_again_although_the_status_has_no_vote(tmp_path):
+    require_failure(tmp_path, "restart:vote", style="paper", status="role,term", mutant="vote.no_persist")
+
+
+@pytest.mark.parametrize(("name", "style"), SOUND_ROWS)
 def test_a_test_passes_on_the_sound_raft_and_the_traces_confirm_its_state(name, style, tmp_path):
-    for seed in SEEDS[:5]:
-        finished = play(tmp_path, name, seed, style=style)
+    """Only the plain style must reach the state. For the others, the rows of the mutants show that."""
+    for seed in SEEDS[: 8 if style == "plain" else 1]:
+        try:
+            finished = play(tmp_path, name, seed, style=style)
+        except Refused as reason:
+            if style == "plain":
+                raise
+            pytest.skip(str(reason))
         assert finished.verdict.valid is not False, finished.verdict.anomalies
-        evidence = Evidence(finished.folder, json.loads((finished.folder / "run.json").read_text()))
-        played = [each for each in evidence.timeline.faults.values() if each.name == name and each.step]
-        if reached := list(filter(is_reached, played)):
+        plays = plays_of(finished)
+        if reached := list(filter(is_reached, plays)):
             expect_verdict(finished.verdict.valid, True, finished.verdict.axes)
             confirm(name, finished.folder, reached[-1].detail("probe"))
             return
-    if style not in SEEN.get(name, []):
-        pytest.xfail(f"it accuses nothing, but misses its state: {[each.skipped for each in played]}")
-    raise Inconclusive(f"it missed its state: {[each.skipped for each in played]}")
+    if style == "plain":
+        raise Inconclusive(f"it missed its state: {[each.skipped for each in plays]}")
 
 
 def events_of(folder, node):
@@ -120,7 +142,7 @@ def confirm(name, folder, stated):
         states = [event["st"] for event in events_of(folder, node)]
         for field, value in fields.items():
             traced = [state.get(IN_TRACE[field]) for state in states]
-            assert value in [each[0] if isinstance(each, list) else each for each in traced], (node, field)
+            assert value in [None, *(each[0] if isinstance(each, list) else each for each in traced)], (node, field)
     if name in CONDITIONS:
         assert CONDITIONS[name](events_of(folder, stated["node"]), stated), stated
 
@@ -154,10 +176,10 @@ def roles_in_its_term(events, stated):
     return {event["st"]["role"] for event in events if event["ev"] in roles and event["st"]["term"] == term}
 
 
-def was_asked_by_two(events, stated):
-    term = stated["saw"][stated["node"]]["term"]
-    asked = [event["msg"] for event in events if event["ev"] == "recv" and event["msg"]["type"] == "RV"]
-    return len({message["from"] for message in asked if message["term"] == term}) > 1
+def voted_between_rivals(events, stated):
+    (term,) = {fields["term"] for fields in stated["saw"].values()}
+    votes = {event["x"]["to"] for event in events if event["ev"] == "vote_granted" and event["st"]["term"] == term}
+    return len(stated["saw"]) == 2 and len(votes) == 1 and votes <= stated["saw"].keys()
 
 
 CONDITIONS = {
@@ -166,6 +188,6 @@ CONDITIONS = {
     "restart:vote": voted_in_that_term,
     "lost-tail:figure-8": lambda events, stated: "L" in roles_in_its_term(events, stated),
     "election:split": lambda events, stated: roles_in_its_term(events, stated) & {"C", "L"} == {"C"},
-    "election:rivals": was_asked_by_two,
+    "election:rivals": voted_between_rivals,
 }
 """The defining condition of a scenario, on the trace of its node."""
