@@ -13,13 +13,13 @@ from capsize.history.suite_record import Result, SuiteRecord
 from capsize.report.opening import open_report_with
 from capsize.report.serve.disk_pages import write_index, write_run_page
 from capsize.run.conclusion import FinishedRun, conclude, deciding_entry, final_record, record_so_far
+from capsize.run.further_tries import Try
 from capsize.run.library import PREFIX
 from capsize.run.loop import play
 from capsize.run.parallel_note import PARALLEL_NOTE, may_have_shared
 from capsize.run.result import TestResult
-from capsize.run.supply import Entry, Suite, Try
-from capsize.run.workers import Workers
-from capsize.run.workers.clusters import ClusterWorkers
+from capsize.run.supply import Entry, Suite
+from capsize.run.workers import InProcess, Workers
 from capsize.test.interrupts import Interruption, interruptible
 from capsize.test.output.progress_listener import Phase, RunProgress
 from capsize.test.output.results import write_reports
@@ -64,15 +64,13 @@ class Runs:
         """The runs that have begun, each with the number of its tests that the listener has got."""
         self._owners: dict[Try, Suite] = {}
         self._logged: set[str] = set()
-        self._stop: Callable[[], None] = lambda: None
-        self._clusters: ClusterWorkers | None = None
+        self._workers: Workers = InProcess()
 
     def play(self, workers: Workers) -> Interruption:
         """Play all tests, or until a signal comes."""
         with interruptible() as interruption:
             interruption.gentle = True
-            self._stop = lambda: workers.end(FIRST_FAILURE)
-            self._clusters = workers if isinstance(workers, ClusterWorkers) else None
+            self._workers = workers
             play(self, workers, interruption)
             for suite in list(self._open):
                 if interruption.by:
@@ -103,9 +101,7 @@ class Runs:
     def finish(self, job: Try, future: Future[TestResult], /) -> None:
         """Take the result of a try."""
         suite = self._owners.pop(job)
-        played = suite.finish(job, future, self._clusters.foreign_since(job.began_s) if self._clusters else frozenset())
-        if suite.shared and self._clusters is not None:
-            self._clusters.stay_alone(f"all clusters use {min(suite.shared)}")
+        played = suite.finish(job, future, self._workers)
         for line in played.lines:
             self._log_once(line)
         failed = played.finished if played.result == Result.FAILED else None
@@ -115,7 +111,7 @@ class Runs:
         if job.had_company and failed is not None and may_have_shared(failed.folder):
             self._log_once(PARALLEL_NOTE)
         if suite.ended_by is not None and suite.record.campaign is None and self._owners:
-            self._stop()
+            self._workers.end(FIRST_FAILURE)
         self._report(suite)
 
     def tick(self, running: Sequence[Try], /) -> None:

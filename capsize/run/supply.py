@@ -4,7 +4,7 @@ import logging
 import shlex
 import time
 from collections import Counter, deque
-from collections.abc import Sequence, Set
+from collections.abc import Sequence
 from concurrent.futures import Future
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
@@ -16,14 +16,15 @@ from capsize.config import DEFAULT, RunConfig, is_given
 from capsize.errors import CapsizeError, in_words
 from capsize.history.suite_record import Result, SuiteRecord
 from capsize.run.busy_machine import can_cause_error
+from capsize.run.further_tries import FurtherTries, Try
 from capsize.run.library import PlayLibrary
 from capsize.run.listing import Listing
-from capsize.run.loop import Job
 from capsize.run.playing import PlayTest
 from capsize.run.result import TestResult
-from capsize.run.retries import Again, Confirmed, EndedTry, confirmed_by, further_try, result_of, shared_resources
+from capsize.run.retries import Again, Confirmed, EndedTry
 from capsize.run.selection import Selection
-from capsize.run.test import LIBRARY, RANDOM, Test, seed_for
+from capsize.run.test import LIBRARY, RANDOM, Test
+from capsize.run.workers import Workers
 from capsize.test.interrupts import EndedEarly
 from capsize.test.output.progress_listener import ProgressListener
 from capsize.test.plan.setup import Traits
@@ -36,18 +37,6 @@ MAX_EARLY, MAX_IN_A_ROW = 3, 6
 """The run ends when this many tests had the same failure before any fault, or this many in a row ended alike."""
 MAX_ERRORS = 3
 """It also ends when this many tests in a row could not start."""
-
-
-@dataclass(slots=True, eq=False)
-class Try(Job[Test]):
-    """The job that plays a test once. `again` is None for its first try."""
-
-    again: Again | None = None
-
-    @property
-    def is_alone(self) -> bool:
-        """Whether no other job may run beside it."""
-        return self.again in (Again.ALONE, Again.OTHER_SEED)
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,15 +95,12 @@ class Suite:
         """Why the first test could not start."""
         self.ended_by: str | None = None
         """Why tests were left, unless the user's own limit is the reason."""
-        self.shared: set[str] = set()
-        """The files and ports that its clusters turned out to share."""
         self._is_limited = self.config.has_default_faults and is_given(self.config, "time_limit_s")
         self._has_one_playable = sum(test.obstacle is None for test in tests) == 1
         self._waiting = deque(self._job(test) for test in self._in_order(tests))
-        self._alone: deque[Try] = deque()
+        self._further = FurtherTries[Try]()
         self._extra = (test for test in selection.share_of(listing.extra_tests()) if test.name not in self.entries)
         self._has_extra = for_s is not None
-        self._confirmed: set[Confirmed] = set()
         self._traits: dict[frozenset[tuple[str, str]], Traits] = {}
         self._bypass: str | None = None
         """`Setup.bypass`, from the first test that has seen it."""
@@ -179,16 +165,14 @@ class Suite:
     @property
     def is_over(self) -> bool:
         """Whether no test runs, and none will."""
-        return not (self._running or self._waiting or self._alone or self._wants_more)
+        return not (self._running or self._waiting or self._further.waiting or self._wants_more)
 
     @property
     def wants_quiet(self) -> bool:
         """Whether its next test must run alone. A failure comes at once: each further one would take as long."""
-        has_failure = any(self._has_failed(job.given) for job in self._alone)
-        return has_failure or (bool(self._alone) and not self._waiting)
-
-    def _has_failed(self, test: Test) -> bool:
-        return any(each.played.result == Result.FAILED for each in self.entries[test.name].tries)
+        further = self._further.waiting
+        has_failure = any(each.played.result == Result.FAILED for job in further for each in job.tries)
+        return has_failure or (bool(further) and not self._waiting and all(job.is_alone for job in further))
 
     @property
     def _wants_more(self) -> bool:
@@ -204,10 +188,7 @@ class Suite:
         while (job := self._take(may_be_alone=not running)) is not None:
             if job.given.config.workload in self._unusable:
                 job.given = replace(job.given, config=replace(job.given.config, workload=self.config.workload))
-            tries = self.entries[job.given.name].tries
-            if tries and further_try(tries, self._confirmed) is None:  # another test has meanwhile confirmed it
-                self._settle(self.entries[job.given.name].test, result_of(tries, self._confirmed))
-            elif not tries and self._is_cut_off(job.given):
+            if not job.tries and self._is_cut_off(job.given):
                 self._settle(job.given, TestResult(Result.LEFT, "the time limit was over"))
             elif (obstacle := self._late_obstacle(job.given)) is not None:
                 self._settle(job.given, TestResult(Result.SKIPPED, obstacle))
@@ -223,7 +204,9 @@ class Suite:
 
     def _take(self, *, may_be_alone: bool) -> Try | None:
         if self.wants_quiet:
-            return self._alone.popleft() if may_be_alone else None
+            return self._further.take(is_alone=True) if may_be_alone else None
+        if not self._waiting and self._further.waiting:
+            return self._further.take(is_alone=False)
         if not self._waiting and self._wants_more:
             if (test := next(self._extra, None)) is None:
                 self._has_extra = False
@@ -234,7 +217,7 @@ class Suite:
 
     def _late_obstacle(self, test: Test) -> str | None:
         """Return why a test does not apply, as far as only running servers show it."""
-        if test.obstacle is not None or test.scenario is None or test.is_extra or not test.setup.is_chosen:
+        if test.obstacle is not None or test.scenario is None or not test.setup.is_chosen:
             return test.obstacle
         hooks = next((traits.hooks for traits in self._traits.values()), None)  # options rarely change these
         traits = self._traits.get(_key(test.config), Traits(hooks=hooks))
@@ -258,8 +241,8 @@ class Suite:
             usual_workload=usual,
         )
 
-    def finish(self, job: Try, future: Future[TestResult], foreign: Set[str] = frozenset()) -> TestResult:
-        """Take the result of a try, and return it. `foreign` is that of `EndedTry`."""
+    def finish(self, job: Try, future: Future[TestResult], workers: Workers) -> TestResult:
+        """Take the result of a try, and return it."""
         self._running -= 1
         played, entry = self._result_of(future), self.entries[job.given.name]
         self._unusable.update(played.unusable)
@@ -271,22 +254,15 @@ class Suite:
                 self._traits[_key(job.given.config)] = played.finished.traits
                 self._working.add(played.finished.config.workload)
         test, options = job.given, self._other_snapshots(job, played)
-        tries = (
-            *entry.tries,
-            EndedTry(played, job.had_company and test.name != LIBRARY, job.again, bool(options), foreign),
-        )
-        self.entries[test.name] = replace(entry, test=test, tries=tries)
-        self._confirmed |= confirmed_by(tries)
-        self.shared |= shared_resources(tries)
-        if played.result == Result.LEFT:  # the signal may have reached only its worker
+        job.had_company &= test.name != LIBRARY
+        after_miss = self._has_time and not test.is_extra
+        settled = self._further.add(job, played, workers, after_miss=after_miss, other_snapshots=options)
+        self.entries[test.name] = replace(entry, test=test, tries=job.tries)
+        for each, result in settled:
+            self._settle(self.entries[each.given.name].test, result)
+        if played.result == Result.LEFT or self.ended_by is not None:  # a signal may have reached only its worker
             self.end(str(played.reason))
-        again = further_try(tries, self._confirmed, after_miss=self._has_time and not test.is_extra)
-        if again is None or self.ended_by is not None or self.error is not None:
-            self._settle(test, result_of(tries, self._confirmed))
-            return played
-        following = Try(job.task, _varied(test, again, len(tries), options), again)
-        (self._alone if following.is_alone else self._waiting).append(following)
-        if played.result == Result.FAILED:
+        elif played.result == Result.FAILED and all(each is not job for each, _ in settled):
             line = warning(f"{test.name}: {played.anomaly}, to be confirmed by a try alone: {played.reason}")
             return replace(played, lines=(*played.lines, line))
         return played
@@ -339,7 +315,8 @@ class Suite:
             if number >= MAX_EARLY:
                 return f"{number} tests had {anomaly} before any fault"
         last = played[-MAX_IN_A_ROW:]
-        is_stalled = Confirmed.STALL in self._confirmed and all(each.is_stall or each.exit_code == 2 for each in last)
+        is_stalled = Confirmed.STALL in self._further.confirmed
+        is_stalled &= all(each.is_stall or each.exit_code == 2 for each in last)
         is_alike = all(each.result == Result.FAILED for each in last) and len({each.anomaly for each in last}) == 1
         if len(last) == MAX_IN_A_ROW and (is_stalled or (is_alike and len(failed) == len(played))):
             return f"{MAX_IN_A_ROW} tests in a row ended in the same way"
@@ -348,23 +325,10 @@ class Suite:
     def end(self, reason: str) -> None:
         """Begin no further test."""
         self.ended_by = self.ended_by or reason
-        jobs = [*self._alone, *self._waiting]
-        self._alone.clear()
-        self._waiting.clear()
-        for job in jobs:
-            entry = self.entries[job.given.name]
-            left = TestResult(Result.LEFT, self.ended_by)
-            self._settle(entry.test, result_of(entry.tries, self._confirmed) if entry.tries else left)
-
-
-def _varied(test: Test, again: Again, number: int, options: dict[str, str]) -> Test:
-    """Return the test for the try after this `number`."""
-    if again == Again.ALONE:
-        return test
-    config = replace(test.config, seed=seed_for(test.config.seed, number), options={**test.config.options, **options})
-    if again == Again.OTHER_SNAPSHOTS:
-        return replace(test, config=config)
-    return replace(test, config=config, setup=replace(test.setup, tries=1))  # all other workers wait for it
+        unplayed, self._waiting = self._waiting, deque[Try]()
+        left = TestResult(Result.LEFT, self.ended_by)
+        for job, result in (*self._further.give_up(), *((job, left) for job in unplayed)):
+            self._settle(self.entries[job.given.name].test, result)
 
 
 def _unplayed(test: Test) -> TestResult:

@@ -91,7 +91,7 @@ def test_only_the_machine_is_excused_for_a_start_that_fails(tmp_path, monkeypatc
     suite = Suite(listing, PlayTest(tmp_path), selection=Selection())
     for job in iter(lambda: suite.next_job(()), None):
         job.had_company = not job.is_alone
-        suite.finish(job, InProcess().submit(job.task, job.given))
+        suite.finish(job, InProcess().submit(job.task, job.given), InProcess())
     row = final_record(suite).tests[1]
     assert row.result == result
     assert str(error) in str([row.reason, *row.other_tries])
@@ -152,5 +152,5 @@ def test_a_test_that_cannot_start_hides_no_failure_beside_it(tmp_path, monkeypat
         Listing(RunConfig(seed=1, faults=("restart", "lost-tail"))), PlayTest(tmp_path), selection=Selection()
     )
     for job in [suite.next_job(()), suite.next_job(())]:
-        suite.finish(job, InProcess().submit(job.task, job.given))
+        suite.finish(job, InProcess().submit(job.task, job.given), InProcess())
     assert (final_record(suite).exit_code, suite.error) == (1, None)
