@@ -14,8 +14,6 @@ from capsize.finding.shrink.other_workloads import other_workloads
 from capsize.finding.shrink.search import Search
 from capsize.finding.shrink.tries import PlannedTry, Purpose, Try, TryLog
 from capsize.finding.sources import schedule_of
-from capsize.history import store
-from capsize.history.cluster.stored_timeline import read_timeline
 from capsize.history.suite_record import Result
 from capsize.report.stored_run import StoredRun
 from capsize.run.loop import Job
@@ -55,13 +53,14 @@ class RealSearch:
         self._finding, self._task, self._name = finding, task, name
         self._fixed, original = reproducer.split(keeps)
         stored = replace(original, schedule=schedule_of(run))
-        finished = Finished(reproducer.config, run, StoredRun.read(run).verdict, None)
+        stored_run = StoredRun.read(run)
+        finished = Finished(reproducer.config, run, stored_run.verdict, None)
         result = TestResult(Result.FAILED, finished=finished, seconds=original.time_limit_s, alarms=(anomaly,))
         first = Try(stored, Purpose.SEARCH, observe(anomaly, result, stored.schedule))
         workloads = () if "workload" in keeps else other_workloads(reproducer.config, first.outcome.witness)
         self.search = Search(original, first, log, accept=accept, workloads=workloads)
-        phases = read_timeline(run / store.HISTORY).phases.values()
-        self._first_s = max((line.time_ns for line in phases), default=0) / 1e9
+        waits = stored_run.facts.child("waits_s").child("run")
+        self._first_s = sum(waits.number(reason) or 0.0 for reason in waits)
 
     def missing_s(self, workers: int) -> float:
         """Return about how long a session needs until the rate is of use to `replay`; 0 if it is.

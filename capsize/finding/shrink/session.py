@@ -151,8 +151,8 @@ class _Tries:
         """Say once, as soon as it is known, that the time will not give a rate that is of use."""
         if not self.has_warned and self.real.missing_s(self.workers.size) > self.end_s - time.monotonic() > 0:
             self.has_warned = True
-            advice = f"give it --for {self.session.needs_s}s, now or when it has ended"
-            self.session.log(warning(f"the time is too short to measure how often the bug shows; {advice}"))
+            advice = f"shrink needs about --for {self.session.needs_s}s, and the same command continues its work"
+            self.session.log(warning(f"the time is too short to measure how often the bug shows: {advice}"))
 
     def next_job(self, running: Sequence[TryJob]) -> TryJob | None:
         return self.real.next_job(self.end_s - time.monotonic(), self.seconds, running)

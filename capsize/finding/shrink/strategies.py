@@ -69,8 +69,12 @@ class Strategies:
         """Once the bug has reproduced, drop conditions first: they slow every further try down."""
         best = self._best
         if best.conditions and len(self._failures) > 1 and self.leader.share >= SELDOM:
-            yield best.without_conditions(*best.conditions), 1
-            yield from _once(map(best.without_conditions, best.conditions))
+            failed = {each.candidate.digest for each in self._failures}
+            for candidate in (
+                best.without_conditions(*best.conditions),
+                *map(best.without_conditions, best.conditions),
+            ):
+                yield candidate, CONTENDER_TRIES if candidate.digest in failed else 1
 
     def _repeat_scenario(self) -> Wishes:
         """Begin with the scenario in which the anomaly showed."""
