@@ -43,7 +43,9 @@ CONDITIONS: Mapping[str, Condition] = {
         Condition("stopped", "down", "with clean stops", _WITH_RESTARTS, ("stop",)),
         Condition("unpowered", "down", "with power losses", _WITH_RESTARTS, ("power-loss",)),
         Condition("hung", "down", "with nodes that hang", _WITH_RESTARTS, ("pause-process",)),
-        Condition("at-once", "return", "with nodes that return at once, to waiting messages", _WITH_RESTARTS),
+        Condition(
+            "at-once", "return", "with nodes that return at once, to waiting messages", _WITH_RESTARTS, ("partition",)
+        ),
         Condition("late", "return", "with nodes that return late", _WITH_RESTARTS),
         Condition("slow-disks", "disks", "on slow disks", EVERY_AREA, ("slow-disk:fsync",)),
     )

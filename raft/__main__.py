@@ -13,7 +13,7 @@ import logging
 import sys
 from pathlib import Path
 
-from .mutants import UnknownMutant
+from .mutants import UnknownMutant, with_mutants
 from .persistence.segments import Corrupt
 from .quirks import UnknownQuirk, with_quirks
 from .runtime.config import ConfigError, load_config
@@ -40,7 +40,7 @@ def main(argv: list[str] | None = None) -> int:
     )
     try:
         config = load_config(*arguments.config)
-        node = with_quirks(Node, config.quirks)(config)
+        node = with_quirks(with_mutants(Node, config.mutants), config.quirks)(config)
     except (ConfigError, UnknownMutant, UnknownQuirk) as error:
         return _refuse(2, str(error))
     except (Corrupt, Unrecoverable) as error:

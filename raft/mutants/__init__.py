@@ -1,6 +1,7 @@
 """Mutants: injected bugs, each of which overrides one small method of the correct code.
 
-`with_mutants(cls, names)` adds these bugs to the core, the storage, the state machine or the disaster recovery.
+`with_mutants(cls, names)` adds these bugs to the core, the storage, the state machine, the disaster recovery, or
+the node and its links.
 Mutants that override different methods can be combined.
 """
 

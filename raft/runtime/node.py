@@ -84,7 +84,7 @@ class Node:
             state_machine=machine_class(settings.sessions_max),
         )
         self.recovered = recovered
-        self.links = Links(config.node, config.peers, with_quirks(Link, config.quirks))
+        self.links = Links(config.node, config.peers, variant(Link))
         self._way: Sender = RoughLinks(self.links, config.weather, random.Random()) if config.weather else self.links
         self.confirmations = Confirmations()
         self._clients: dict[str, tuple[FrameProtocol, Any]] = {}

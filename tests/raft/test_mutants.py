@@ -18,7 +18,9 @@ from capsize.raft.log import COMMAND, Entry, Position
 from capsize.raft.mutants import UnknownMutant, catalogue, find, with_mutants
 from capsize.raft.persistence.files import Files
 from capsize.raft.persistence.storage import DiskStorage
+from capsize.raft.runtime.node import Node
 from capsize.raft.runtime.recovery import Recovery
+from capsize.raft.runtime.transport import Link
 from capsize.raft.settings import Settings
 from capsize.raft.state_machine import StateMachine
 from capsize.workloads import WORKLOADS
@@ -48,7 +50,7 @@ def test_what_a_bug_bites_with_are_options_that_a_run_takes() -> None:
 def test_a_mutant_is_one_class_with_few_lines(mutant):
     assert mutant.deviation
     assert mutant.control or mutant.breaks
-    assert issubclass(mutant.override, (Core, StateMachine, DiskStorage, Recovery))
+    assert issubclass(mutant.override, (Core, StateMachine, DiskStorage, Recovery, Node, Link))
     assert len(inspect.getsource(mutant.override).splitlines()) <= 30
 
 
@@ -70,6 +72,14 @@ def test_only_these_mutants_are_spared_the_simulator_and_a_golden_trial() -> Non
         "read.lease_after_transfer",
         "force.drops_log",
         "restore.skips_source",
+        "snap.terms_sorted_as_text",
+        "vote.first_node_is_nobody",
+        "stop.snapshot_after_teardown",
+        "disk.log_left_in_cache",
+        "disk.slow_syncs_given_up",
+        "member.waits_for_farewell",
+        "stall.gives_up_on_peer",
+        "stall.start_queue_overflows",
     }
 
 
