@@ -8,16 +8,16 @@ from capsize.nemesis.conditions import CONDITIONS, split_name
 from capsize.nemesis.rules import Rule
 
 DEFAULT_TESTS: tuple[str, ...] = (
-    "restart+large+first",
-    "restart+text+past+last",
+    "restart+large+first+hung+at-once",
+    "restart+text+past+last+unpowered",
     "restart+stopped+late+slow-disks",
-    "restart:vote+first+unpowered+at-once",
-    "restart:vote+last+hung",
+    "restart:vote+first+at-once",
+    "restart:vote+last",
     "lagging-follower+large",
     "old-leader:cut-off+first+slow-disks",
     "old-leader:cut-off+last",
     "lost-tail+past+stopped+at-once",
-    "lost-tail+text+unpowered+late",
+    "lost-tail+text+unpowered+late+slow-disks",
     "lost-tail+large+hung",
     "restart:snapshot+past+first+hung",
     "restart:snapshot+text+stopped+at-once+slow-disks",

@@ -93,6 +93,8 @@ def can_affect(condition: Condition, scenario: type[Scenario]) -> bool:
     if condition.kind == "who":
         return scenario.about in ("follower", "leader")
     if condition.kind == "down":
+        if scenario.word == "restart:vote":  # it cuts the power itself
+            return False
         return _kills(scenario) or (condition.name == "hung" and _removes_voter(scenario))
     if condition.kind == "return":
         is_about_all = scenario.about == "all" and condition.name == "at-once"  # no node is left that could send

@@ -241,7 +241,7 @@ def _why_none(conditions: Sequence[Condition], kind: type[Scenario], facts: Fact
 
 def _estimate_s(kind: type[Scenario]) -> float:
     rounds = max(kind.shares, 1 if kind.parts is None else cost(kind.parts))
-    return ROUND_S * (rounds + bool(kind.snapshots) + (kind.nodes > USUAL_NODES))
+    return kind.waits_s + ROUND_S * (rounds + bool(kind.snapshots) + (kind.nodes > USUAL_NODES))
 
 
 def without_time_limit(config: RunConfig) -> RunConfig:

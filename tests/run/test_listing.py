@@ -214,7 +214,7 @@ def test_a_default_run_adds_the_same_tests_under_conditions_for_every_seed() -> 
 
 def test_named_conditions_go_to_each_scenario_that_they_can_affect() -> None:
     tests = listed("--conditions stopped,large")
-    assert {"restart+large+stopped", "new-leader+large", "snapshot-crash+large+stopped#2"} <= tests.keys()
+    assert {"restart+large+stopped", "new-leader+large", "snapshot-crash+large#2"} <= tests.keys()
     assert [name for name in tests if name.startswith("restart+")] == ["restart+large+stopped"]
 
 

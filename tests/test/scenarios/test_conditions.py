@@ -228,6 +228,7 @@ def test_a_scenario_plays_the_hard_end_of_a_range(tmp_path):
         ("restart", "stopped unpowered hung at-once late"),
         ("snapshot-crash", "at-once late"),
         ("restart:power", "late"),
+        ("restart:vote", "at-once late"),
         ("members:leader-leaves", "hung"),
         ("members:overwritten", ""),
         ("follower/removed/commands/few/plain/leads", "hung"),

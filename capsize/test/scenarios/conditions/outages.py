@@ -146,7 +146,7 @@ class ConditionedNemesis(ManualNemesis):
         if name == "late" and self._late_returns < LATE_RETURNS:
             self._late_returns += 1
             self._last_for(outage, LATE_S)
-            self._conditions.applied(name, f"if nodes return after {LATE_S:g} s")
+            self._conditions.applied(name, f"with nodes that return after {LATE_S:g} s")
         if self._replaced.get(outage) == "hung":
             self._last_for(outage, session.usual_election_s())
             if (kill := self._kill_hung(outage)) is None:
