@@ -57,7 +57,7 @@ LONGEST := tests/soak tests/examples/test_jobs.py tests/examples/test_checkpoint
            tests/cluster/containers/test_real_systems.py tests/cli/commands/test_shrink_and_replay.py
 DEFAULT_RUNS := tests/cluster/systems/test_raft_quirks.py::test_a_default_run_is_valid \
                 tests/e2e/test_main_job.py::test_the_clean_raft_is_valid
-# In other styles than the plain one, some of these depend on races that a busy machine loses.
+# Some of their long rows depend on races that a busy machine loses.
 RACES := tests/selftest/test_rule_tests.py::test_a_test_fails_on_its_mutant
 test-share: $(VENV)/.dev     ## one minute of the long tests, chosen by the commit; COMMIT=… repeats those of a CI run
 	$(BIN)/python -m pytest --verbose --timeout 1200 -m "long and not known_bug" $(LONGEST:%=--ignore=%) \

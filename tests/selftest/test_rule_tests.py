@@ -37,11 +37,14 @@ SEEDS = range(1, 21)
 CAUGHT = [entry for rule in RULES for entry in rule.mutants if isinstance(entry, Caught)]
 NEEDS_ANOTHER_SERVER = {"leader/slow-apply/commands/few/plain/answers"}
 """The reference Raft syncs no file but its log, so these scenarios never reach their state."""
+NARROW_RACES = {"read.index_reuse_round"}
+"""Its test must fit an election and a write into less than the longest election timeout, so CI does not play it."""
 IN_TRACE = {"term": "term", "last_index": "last", "commit_index": "commit"}
 
 
 def row(subject, name, style):
-    return pytest.param(subject, style, marks=[] if style == "plain" else [pytest.mark.long], id=f"{name}-{style}")
+    is_in_ci = style == "plain" and name not in NARROW_RACES
+    return pytest.param(subject, style, marks=[] if is_in_ci else [pytest.mark.long], id=f"{name}-{style}")
 
 
 MUTANT_ROWS = [

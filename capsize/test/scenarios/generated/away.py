@@ -16,8 +16,11 @@ APPEND_S = 0.15
 QUERY_S = 0.03
 TAIL = {"one": (1, 1), "few": (2, 5), "large": (2, 5), "hundreds": (40, 60)}
 """By size, the fewest and the most commands that wait at a leader. Each needs a client of its own."""
-LATE_ELECTIONS = (1.2, 0.6, 0.3, 0.15)
-"""The delays of `late`. A leader gets the longest one with which it does not step down."""
+LATE_ELECTIONS = (1.2, 0.95, 0.75, 0.4, 0.15)
+"""The delays of `late`. A leader gets the longest one with which it does not step down.
+
+The first steps are small, because the next leader must be elected while the replies are still on their way.
+"""
 SLOW_SYNC_ELECTIONS = 0.5
 SLOW_APPLY_S, SLOW_APPLIES = 0.2, 100
 """How long each sync of the state is held, and how many are: enough for all commands of a scenario."""
