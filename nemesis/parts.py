@@ -42,7 +42,7 @@ PARTS: Mapping[str, Mapping[str, PartValue]] = {
         "deaf": PartValue("could send but not receive", ("partition", "one-way")),
         "mute": PartValue("could receive but not send", ("partition", "one-way")),
         "open-change": PartValue("was cut off with an open change of members", ("partition", "remove-member")),
-        "killed": PartValue("was killed", ("kill",)),
+        "killed": PartValue("was down", ("kill",)),
         "removed": PartValue("was removed from the members", ("remove-member",)),
         "paused": PartValue("was paused with open links", ("pause-process",)),
         "stuck-disk": PartValue("was stuck on its disk with open links", ("pause-disk", "partition")),

@@ -30,6 +30,7 @@ SETTINGS = {
     "nodes": "number of nodes; 3",
     "backend": "auto, docker, local or ssh",
     "faults": "faults for nemesis.follow(): names, comma-separated or as a list",
+    "conditions": "hard conditions for the test: names, comma-separated or as a list",
     "workload": "operations of capsize.load(), and the checkers of the history; register",
     "options": "options of the system's adapter: a dict",
     "then": "options that the fault upgrade gives a node: a dict",
@@ -290,6 +291,7 @@ def _config(request: pytest.FixtureRequest) -> RunConfig:
     seed = settings.get("seed", secrets.randbelow(SEED_BELOW)) if seed is None else seed
     faults = settings.get("faults", ())
     words = [word.strip() for word in faults.split(",")] if isinstance(faults, str) else [str(word) for word in faults]
+    conditions = settings.get("conditions", "")
     ssh = _ssh(options)
     try:
         return RunConfig(
@@ -299,6 +301,7 @@ def _config(request: pytest.FixtureRequest) -> RunConfig:
             workload=str(settings.get("workload") or default_workload(load(str(system))) or "register"),
             nodes=int(settings.get("nodes") or load(str(system)).node_count or 3),
             faults=fault_names(words or ["none"]),
+            conditions=conditions if isinstance(conditions, str) else ",".join(conditions),
             options={str(name): str(value) for name, value in dict(settings.get("options", {})).items()},
             then={str(name): str(value) for name, value in dict(settings.get("then", {})).items()},
             name=re.sub(r"[^A-Za-z0-9._-]+", "-", request.node.name).strip("-._")[:100] or "test",

@@ -274,6 +274,17 @@ def test_a_power_loss_tears_the_write_whose_sync_hangs(node, flags, sync, start)
     assert len(node.read("log")) in (512, 1024, 1536)
 
 
+def test_the_usual_delay_of_fsyncs_outlasts_other_faults_of_the_disk(node):
+    node.disk.set_fsync_delay(40.0)
+    node.disk.slow(100.0, 0.0, "fsync")
+    assert node.disk.file_system.fsync_delay_s() == pytest.approx(0.14)
+    node.disk.thaw()
+    node.write("log", RECORD)
+    node.lose_power("strict")
+    assert node.read("log") == RECORD
+    assert node.disk.file_system.fsync_delay_s() == 0.04
+
+
 def test_an_undone_rename_takes_later_removals_with_it(node):
     """LevelDB replaces CURRENT and removes the manifest that the old one names, without an fsync of the folder."""
     outcomes = set()

@@ -1,5 +1,6 @@
 """The conditions that the session applies, on a cluster in this process: what is done to the nodes, and recorded."""
 
+import contextlib
 import json
 import textwrap
 
@@ -17,6 +18,7 @@ from capsize.nemesis.scenario import built_in_scenario
 from capsize.test.plan.planner import CreatedCluster
 from capsize.test.runner import run
 from capsize.test.scenarios.conditions import outages
+from capsize.testing.fixture import ClusterUnderTest
 
 ABLE = ("processes", "network", "disks", "power")
 RESTART = """
@@ -220,6 +222,21 @@ def test_a_scenario_plays_the_hard_end_of_a_range(tmp_path):
     """
     (scenario,) = Played(tmp_path, body, "").recorded
     assert scenario.detail("probe")["number"] == 1_000_000
+
+
+@pytest.mark.slow
+@pytest.mark.realtime
+def test_the_fixture_has_the_conditions_too(tmp_path):
+    world = World(3)
+    config = RunConfig(seed=7, system=f"{__file__}:Obedient", nodes=3, faults=("none",), conditions="past,last,hung")
+    with contextlib.closing(ClusterUnderTest(config, tmp_path, repeat="")) as capsize:
+        capsize.open(lambda plan, label: CreatedCluster(cluster_of(world, plan.system), "fake"))
+        assert "signal-15 n1" in world.orders
+        capsize.restart(capsize.follower())
+        assert [order for order in world.orders if order.startswith(("signal-19", "kill"))] == [
+            "signal-19 n3",
+            "kill n3",
+        ]
 
 
 @pytest.mark.parametrize(

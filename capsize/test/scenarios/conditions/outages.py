@@ -130,8 +130,10 @@ class ConditionedNemesis(ManualNemesis):
     # -- return ------------------------------------------------------------------------------------------------------
     def heal(self, fault: InjectedFault | None = None) -> None:
         __tracebackhide__ = True
-        for each in self.active:
-            if fault in (None, each) and each.landed and self._is_changed(each):
+        for each in [each for each in self.active if fault in (None, each)]:
+            if each in self._replaced and not each.is_decided:  # the scenario has only begun it
+                self.confirm(each)
+            if each.landed and self._is_changed(each):
                 self._bring_back(each)
         super().heal(fault)
 

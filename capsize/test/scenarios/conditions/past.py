@@ -28,7 +28,7 @@ class Past:
     """`give` does what the server can do in a short time, and records that."""
 
     def __init__(self, session: Session, *, keeps_log: bool) -> None:
-        """With `keeps_log`, no node is asked for a snapshot."""
+        """With `keeps_log`, no node is asked for a snapshot, and the log stays too short to cause one."""
         self._session, self._keeps_log = session, keeps_log
         self._led: set[Node] = set()
         self._stopped: set[Node] = set()
@@ -44,8 +44,8 @@ class Past:
         if not session.has("status"):
             session.test.conditions.skip("past", "the adapter has no status()")
             return
-        parts = (self._lead_and_stop, self._grow_log, self._raise_term, self._grow_log, self._begin_long_term)
-        for part in parts:
+        grow_again = () if self._keeps_log else (self._grow_log,)
+        for part in (self._lead_and_stop, self._grow_log, self._raise_term, *grow_again, self._begin_long_term):
             self._play(part)
         with contextlib.suppress(NotLanded):
             self._record()
