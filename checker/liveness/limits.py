@@ -16,6 +16,10 @@ SLOWER_RESTART = 2
 """A restart may take this many times as long as the first start: the node has a log to read."""
 LAST_TRY_S = 1.0
 """The last request before a deadline may end so much earlier."""
+LARGE_BYTES = 32 << 20
+"""The large values of a test have at most so many bytes together."""
+BYTES_PER_S = 3 << 20
+"""How fast a node must at least receive, store or replay them."""
 PARTIAL_PARTITION, STALLED_DISK = "partial-partition", "stalled-disk"
 """Conditions under which Raft promises no progress."""
 CLAIMS = {PARTIAL_PARTITION: "survives_partial_partitions", STALLED_DISK: "survives_stalled_disks"}
@@ -53,6 +57,8 @@ class Limits:
     """The nodes whose role takes no requests."""
     spans_groups: bool = False
     """Whether the requests may go to several Raft groups. One may then need an election while another takes writes."""
+    large_bytes: int = 0
+    """How many bytes of large values may be under way."""
 
     @classmethod
     def of(cls, timeline: Timeline, start_timeout_s: float = 0.0) -> Limits:
@@ -71,6 +77,7 @@ class Limits:
             rejoin_s=value.number("rejoin_s") or 0.0,
             without_clients=frozenset(value.texts("without_clients")),
             spans_groups=timeline.group is None and bool(timeline.groups),
+            large_bytes=int(value.number("large_bytes") or 0),
         )
 
     def to_json(self) -> dict[str, Any]:
@@ -85,6 +92,7 @@ class Limits:
             **{key: condition in self.claims for condition, key in CLAIMS.items()},
             **({"rejoin_s": self.rejoin_s} if self.rejoin_s else {}),
             **({"without_clients": sorted(self.without_clients)} if self.without_clients else {}),
+            **({"large_bytes": self.large_bytes} if self.large_bytes else {}),
         }
 
     def with_clients(self, nodes: Iterable[str]) -> list[str]:
@@ -92,30 +100,33 @@ class Limits:
         return [node for node in nodes if node not in self.without_clients]
 
     @property
+    def transfer_s(self) -> float:
+        """The time for the large values, which every limit has in addition."""
+        return self.large_bytes // BYTES_PER_S
+
+    @property
     def usual_s(self) -> float:
         """The time for several elections of the declared or usual length. No limit is shorter."""
-        return elections_s(self.election_s)
+        return elections_s(self.election_s) + self.transfer_s
 
     @property
     def suspect_s(self) -> float:
         """After this time without service, a run enters liveness mode."""
-        return self.usual_s / ELECTIONS
+        return elections_s(self.election_s) / ELECTIONS
 
     @property
     def node_s(self) -> float:
         """The limit while the cluster takes writes, so that no election is needed: for a node, for reads, for a key."""
         if self.spans_groups:
             return self.cluster_s
-        return self.usual_s if self.is_declared else max(self.usual_s, self.recovery_s)
+        return self.usual_s if self.is_declared else max(self.usual_s, self.recovery_s + self.transfer_s)
 
     @property
     def cluster_s(self) -> float:
         """The limit for a cluster that takes no write."""
-        return (
-            self.usual_s
-            if self.is_declared
-            else max(self.usual_s, self.recovery_s, elections_s(self.unknown_election_s))
-        )
+        if self.is_declared:
+            return self.usual_s
+        return max(self.usual_s, max(self.recovery_s, elections_s(self.unknown_election_s)) + self.transfer_s)
 
     @property
     def silence_s(self) -> float:
@@ -124,7 +135,7 @@ class Limits:
 
     def after_heal_s(self, *, of_cluster: bool) -> float:
         """Return the limit after the last heal."""
-        return max(self.recovery_s, self.cluster_s if of_cluster else self.node_s)
+        return max(self.recovery_s + self.transfer_s, self.cluster_s if of_cluster else self.node_s)
 
 
 def merge_spans(spans: Iterable[tuple[int, int]]) -> list[tuple[int, int]]:

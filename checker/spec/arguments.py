@@ -76,6 +76,10 @@ class Generator(ABC):
         """Return whether it may generate values that must not be used twice. A user's function always may."""
         return any(isinstance(each, _Unique | _Function) for each in self.alternatives())
 
+    def is_unique_text(self) -> bool:
+        """Return whether each of its values is a text that no other request has."""
+        return isinstance(self, _Unique) and self.template is not None
+
     def written_values(self) -> Sequence[Any]:
         """Return some of its values as the user wrote them, with their enums."""
         return ()

@@ -82,7 +82,8 @@ class Rehearsal:
         self._kinds: dict[str, set[str]] = {}
         """By source, the kinds of ids among them."""
         self._is_free: dict[tuple[str, Path], bool] = {}
-        self._answers: list[tuple[str, Any]] = []
+        self.answers: list[tuple[str, Any]] = []
+        """In their order, each after its operation."""
 
         with self.shared.watched():
             self._start = self._machine.start()
@@ -109,7 +110,7 @@ class Rehearsal:
     def allows_further_fields(self) -> bool:
         """Whether some query has answered with `including`."""
         methods = self._definition.methods
-        return any(_has_including(answer) for f, answer in self._answers if f in methods and methods[f].is_query)
+        return any(_has_including(answer) for f, answer in self.answers if f in methods and methods[f].is_query)
 
     def ids_in(self, f: str, result: Any) -> Iterator[tuple[str, Any]]:
         """Yield what the server's answer to an `f` has where the class had ids, each after its kind. Keys are texts."""
@@ -234,7 +235,7 @@ class Rehearsal:
 
     def _learn(self, f: str, answer: Any, seen: dict[str, list[Any]]) -> None:
         """Add the values of an answer to `seen`."""
-        self._answers.append((f, answer))
+        self.answers.append((f, answer))
         for path, value in paths_in(answer):
             self._is_free[f, path] = value is ANY and self._is_free.get((f, path), True)
         for source in self._sources:
@@ -269,7 +270,7 @@ class Rehearsal:
 
     def _refusals_of(self, source: str) -> set[Any]:
         """Return the constants, such as "sold out" or 0, that stand where other answers have an id or a number."""
-        values = {value for f, answer in self._answers for value in self._found(source, f, answer)}
+        values = {value for f, answer in self.answers for value in self._found(source, f, answer)}
         if not values:  # a method without a body; protobuf fills the fields of a refusal with these
             return {0, ""}
         texts = {value for value in values if isinstance(value, str)}

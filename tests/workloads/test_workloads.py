@@ -15,7 +15,6 @@ from capsize.history.operation import Invocation, Outcome, Reply, Value
 from capsize.workloads import WORKLOADS, Workload
 from capsize.workloads.framework.on_map import OnMap
 from capsize.workloads.framework.workload import LIVE_KEYS
-from capsize.workloads.large import Enlarging
 
 EVERY = sorted(WORKLOADS)
 SINGLE = sorted(name for name, workload in WORKLOADS.items() if workload.model)
@@ -181,14 +180,16 @@ class Stored(Client):
 
 def test_large_values_are_long_in_the_system_and_numbers_in_the_history() -> None:
     stored = Stored()
-    client = Enlarging(stored)
+    spelling = WORKLOADS["large"](7, 2).spelling
+    assert spelling is not None
+    client = spelling.wrap(stored, 0)
     client.invoke(Invocation("write", 1, 64))
     assert len(stored.held[1]) == 50_000
     assert client.invoke(Invocation("read", 1)).result == 64
     assert client.invoke(Invocation("cas", 1, (64, 65))).result is True
     assert client.invoke(Invocation("read", 1)).result == 65
     stored.held[1] = stored.held[1][:-1]
-    assert client.invoke(Invocation("read", 1)).result == "damaged, 499 characters: 65 65 65 65 "
+    assert client.invoke(Invocation("read", 1)).result == f"damaged, 499 characters: {stored.held[1][:12]}"
 
 
 def test_a_map_is_asked_for_everything_it_can() -> None:

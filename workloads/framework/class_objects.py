@@ -11,6 +11,7 @@ from capsize.checker.cases.script import Event, Script, Send
 from capsize.history.operation import Invocation, Outcome
 from capsize.seed import stream
 from capsize.workloads.framework.spec_objects import MAX_UNKNOWN, ServerObject
+from capsize.workloads.framework.spec_texts import free_text_argument
 from capsize.workloads.framework.spec_workload import SpecWorkload
 
 MIN_FILL, MAX_FILL = 5, 30
@@ -71,6 +72,13 @@ class ClassObjects:
     def command(self, key: int) -> Invocation | None:
         """Every second object gets one that adds to it: many others change nothing, so their fate would not show."""
         return next(self._commands(key, self._weights, 1) if key % 2 else self.addition(key), None)
+
+    def storing(self, key: int) -> Invocation | None:
+        if (argument := free_text_argument(self._workload.definition)) is None:
+            return None
+        f, name = argument
+        is_required = name not in self._workload.definition.methods[f].optional
+        return next(self._commands(key, {f: 1}, 1, only_required=is_required), None)
 
     def change(self, key: int, *, rare: bool = False) -> Iterator[Invocation]:
         names = [name for name, weight in self._weights.items() if weight]

@@ -2,7 +2,7 @@
 
 import itertools
 import threading
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from random import Random
 from typing import Any
@@ -10,7 +10,6 @@ from typing import Any
 from capsize.history.operation import Invocation, Outcome, Value
 from capsize.seed import stream
 from capsize.workloads.framework.workload import Workload
-from capsize.workloads.large import SIZES
 
 FIRST_KEY, FIRST_VALUE = 2_000_000, 600_000_000
 """The first key and value of scenarios. The random load uses smaller ones."""
@@ -41,7 +40,6 @@ class _Key:
     value: Value = None
     """The register's value after the last successful command."""
     is_in_doubt: bool = False
-    multiple_of: int = 1
 
 
 class KeyObjects:
@@ -70,15 +68,6 @@ class KeyObjects:
                 self._keys[key] = _Key(kinds[key % len(kinds)], stream(workload.seed, "objects", key))
         return keys
 
-    def enlarge(self, keys: Sequence[int]) -> None:
-        """Give these keys only numbers for which the workload `large` sends its longest texts."""
-        for key in keys:
-            self._keys[key].multiple_of = max(SIZES)
-
-    def _number(self, key: int) -> int:
-        """Return a value that no request has had."""
-        return next(number for number in self._numbers if number % self._keys[key].multiple_of == 0)
-
     def filling(self, key: int) -> Iterator[Invocation]:
         for _ in range(FILL - 1):
             yield from self._one(key, self._choose(key))
@@ -86,6 +75,10 @@ class KeyObjects:
 
     def command(self, key: int) -> Invocation | None:
         return next(self._one(key, self._choose(key, without="delete")), None)
+
+    def storing(self, key: int) -> Invocation | None:
+        commands = [f for f in self._keys[key].commands if f in ("write", "put", "append")]
+        return next(self._one(key, commands[0]), None) if commands else None
 
     def change(self, key: int, *, rare: bool = False) -> Iterator[Invocation]:
         return self._one(key, self._choose(key))
@@ -96,7 +89,7 @@ class KeyObjects:
             yield from self._one(key, self._choose(key, without="delete"))
             return
         # The first cas fails. If the server applied it again, or after the second one, it would succeed.
-        following = self._number(key)
+        following = next(self._numbers)
         yield Invocation("cas", key, (following, next(self._numbers)))
         yield Invocation("cas", key, (each.value, following))
 
@@ -142,7 +135,7 @@ class KeyObjects:
 
     def _one(self, key: int, f: str | None) -> Iterator[Invocation]:
         """Yield the command `f`. A cas of an empty register is a write, unless the clients can create keys."""
-        each, number = self._keys[key], self._number(key)
+        each, number = self._keys[key], next(self._numbers)
         if f == "cas" and each.value is None and not getattr(self._workload, "creates", False):
             f = each.commands[0] if each.commands[0] != "cas" else None
         values: dict[str, Value] = {

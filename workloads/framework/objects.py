@@ -33,6 +33,10 @@ class ObjectSource(Protocol):
         """Return one command, which most likely changes the object."""
         ...
 
+    def storing(self, key: int) -> Invocation | None:
+        """Return a command that stores a new value, which may be any text; None if the object has no such command."""
+        ...
+
     def change(self, key: int, *, rare: bool = False) -> Iterable[Invocation]:
         """Yield a command, or two that belong together. Any kind of command can be chosen, or a `rare` one."""
         ...

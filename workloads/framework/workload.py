@@ -18,6 +18,7 @@ from capsize.history.operation import Invocation, Outcome, Value
 from capsize.seed import stream
 from capsize.workloads.framework.kept_keys import KeptKeys
 from capsize.workloads.framework.on_map import OnMap
+from capsize.workloads.framework.spelling import Spelling
 
 if TYPE_CHECKING:
     from capsize.checker.models import Model
@@ -82,6 +83,8 @@ class Workload(ABC):
     """How to compare the answers to `state_queries`, by the name of the query."""
     skipped_operations: frozenset[str] = frozenset()
     """Kinds of operations that the load leaves out; set before the first request."""
+    spelling: Spelling | None = None
+    """Makes the values long or unusual that the server gets; set before `fit`."""
 
     def __init__(self, seed: int, threads: int) -> None:
         self.seed = seed
@@ -208,6 +211,10 @@ class Workload(ABC):
         def client(node: Node, process: int) -> Client:
             if process in asked:  # the adapter's `own_client` called `self.client`
                 return client_of_map(node, process)
+            made = new_client(node, process)
+            return made if self.spelling is None else self.spelling.wrap(made, process)
+
+        def new_client(node: Node, process: int) -> Client:
             asked.add(process)
             try:
                 own = own_client(self.name, node, process)

@@ -5,6 +5,7 @@ import itertools
 import threading
 from functools import partial
 
+from capsize.checker.liveness.limits import LARGE_BYTES
 from capsize.cluster.client import Client, GuardedClient
 from capsize.cluster.cluster import Cluster
 from capsize.errors import DefiniteError, StoreError
@@ -42,6 +43,8 @@ class ClientPool:
         self.group_of = group_of
         self.workload = plan.workload
         self.streams = RequestStreams(plan.workload, [node.name for node in cluster.client_nodes], recorder.keys)
+        self.large_bytes = LARGE_BYTES if "large" in plan.config.condition_names else 0
+        """How many bytes of large values the clients may send."""
         self.starts_programs = False
         """Whether a new client may have to start a program."""
         self.loads: list[Load] = []

@@ -26,6 +26,9 @@ from capsize.waiter import IDLE, Waiter
 
 log = logging.getLogger(__name__)
 
+MAX_ERROR = 10_000
+"""A longer error is cut short: a server may quote a whole large value."""
+
 MakeClient = Callable[[str, int], Client]
 """(node name, process) -> an unopened client pinned to that node."""
 
@@ -241,7 +244,7 @@ class Worker:
         return Answer(
             outcome,
             result,
-            error,
+            error[:MAX_ERROR],
             op=op,
             node=self.node,
             frozen=frozen,

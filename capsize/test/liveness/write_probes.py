@@ -10,6 +10,7 @@ import logging
 import threading
 from collections.abc import Callable, Collection, Generator, Sequence
 from concurrent.futures import Future, wait
+from dataclasses import replace
 from functools import partial
 from typing import Any, NamedTuple
 
@@ -21,7 +22,7 @@ from capsize.checker.liveness.duty import Duty
 from capsize.checker.liveness.limits import CLAIMS, DEFAULT_START_S, ELECTIONS, Limits, ns
 from capsize.checker.liveness.requests import KEY_PROBE, MAY_BE_REFUSED, MIN_PROBES, READ_PROBE, UNSENT, WRITE_PROBE
 from capsize.checker.models import MODELS, Model
-from capsize.cluster.client import GRACE_S, in_background
+from capsize.cluster.client import GRACE_S, Client, in_background
 from capsize.cluster.cluster import READY_PROCESS, Cluster
 from capsize.cluster.protocols.json_lines import NotKnown, is_answer
 from capsize.cluster.system import NodeStatus, System
@@ -123,6 +124,8 @@ class Probes:
         clients: ClientPool | None = None,
         processes: ClientProcesses | None = None,
     ) -> None:
+        if clients is not None:
+            limits = replace(limits, large_bytes=clients.large_bytes)
         self._processes = processes
         self.group, self.clients = group, clients
         self.cluster, self.clock, self.limits = cluster, clock, limits
@@ -287,9 +290,15 @@ class Probes:
             return
         timeout_s = max(self.timeout_s, self.limits.suspect_s)
 
+        spelling = None if self.clients is None else self.clients.workload.spelling
+
+        def make(node: str, process: int) -> Client:
+            client = processes.client(node, process)
+            return client if spelling is None else spelling.wrap(client, process)
+
         def ask(node: str) -> Answer | None:
             request = self.choose(duty, node, 0) if read is None else ProbeRequest(read, Record.NOTHING)
-            return None if request is None else self._send(request, node, timeout_s, processes.client)
+            return None if request is None else self._send(request, node, timeout_s, make)
 
         tasks = {node: in_background(f"new-process-{node}", partial(ask, node)) for node in nodes}
         ended = [sent for task in tasks.values() if (sent := task.result()) is not None]

@@ -21,6 +21,7 @@ from capsize.test.plan.setup import Traits
 from capsize.test.plan.upgrade import make_upgraded
 from capsize.workloads import WORKLOADS, Workload
 from capsize.workloads.framework import loading
+from capsize.workloads.framework.spelling import Spelling
 from capsize.workloads.registry import SYSTEM_SPECS
 
 OWN_CLIENTS_ONLY = frozenset({"add", "broadcast", "echo", "generate", "send", "watch"})
@@ -77,6 +78,8 @@ def facts_of(config: RunConfig) -> Facts:
     workload.clients_per_node = config.concurrency
     workload.skip_operations(config.skip_operations)
     check_system(config, system, workload)
+    if not {"large", "text"}.isdisjoint(config.condition_names):
+        workload.spelling = workload.spelling or Spelling(workload.reads)
     system = workload.fit(system)
     return Facts(
         config=config,

@@ -1,7 +1,7 @@
 """How a suite wants one test played, beyond what the command line can say."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import Enum, auto
 from typing import Any
 
@@ -34,6 +34,18 @@ class Traits:
     """Whether it has several Raft groups."""
     hooks: frozenset[str] | None = None
     """The hooks that it has while it runs; None until a test has shown them."""
+    value_sizes: Mapping[str, int] = field(default_factory=dict[str, int])
+    """By workload, the size of the values under the condition `large`."""
+    intact_texts: Mapping[str, frozenset[str]] = field(default_factory=dict[str, frozenset[str]])
+    """By workload, the forms of the condition `text` that come back intact."""
+
+    def after(self, earlier: Traits) -> Traits:
+        """Return these traits with what only some tests learn, and another one has learned meanwhile."""
+        return replace(
+            self,
+            value_sizes={**earlier.value_sizes, **self.value_sizes},
+            intact_texts={**earlier.intact_texts, **self.intact_texts},
+        )
 
 
 @dataclass(frozen=True, slots=True)

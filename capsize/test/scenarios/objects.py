@@ -13,6 +13,7 @@ from capsize.history.operation import Invocation
 from capsize.test.clients.answer import Answer
 from capsize.test.plan.scenarios import OBJECTS_AT_ONCE
 from capsize.test.scenarios.answers import Answers
+from capsize.test.scenarios.conditions.size import LargeValues
 from capsize.test.scenarios.control import ClusterControl, Nodes
 from capsize.workloads.framework.objects import ObjectSource
 
@@ -30,24 +31,34 @@ class Objects:
     has_own_keys = True
     """Whether `change` sends commands for exactly its keys, so that a refused one can be tried again."""
 
-    def __init__(self, session: ClusterControl, source: ObjectSource, keys: Sequence[int], answers: Answers) -> None:
+    def __init__(
+        self,
+        session: ClusterControl,
+        source: ObjectSource,
+        keys: Sequence[int],
+        answers: Answers,
+        large: LargeValues | None = None,
+    ) -> None:
         self.keys = list(keys)
-        self._session, self._source, self._answers = session, source, answers
+        self._session, self._source, self._answers, self._large = session, source, answers, large
 
     def __len__(self) -> int:
         return len(self.keys)
 
     def __iter__(self) -> Iterator[Objects]:
-        return (Objects(self._session, self._source, [key], self._answers) for key in self.keys)
+        return (self._part([key]) for key in self.keys)
 
     def __getitem__(self, part: int | slice) -> Objects:
         keys = self.keys[part] or self.keys[:1] if isinstance(part, slice) else [self.keys[part]]
-        return Objects(self._session, self._source, keys, self._answers)
+        return self._part(keys)
+
+    def _part(self, keys: Sequence[int]) -> Objects:
+        return Objects(self._session, self._source, keys, self._answers, self._large)
 
     def fill(self, via: Via = None) -> Objects:
         """Send 5 varied commands to each object, or up to 30 for a class, and return the objects."""
         filling = self._brief_filling if self._session.is_brief else self._source.filling
-        self._session.require(self._each(filling, via, is_new=True), "no command succeeded")
+        self._session.require(self._store(filling, via, is_new=True), "no command succeeded")
         return self
 
     def _brief_filling(self, key: int) -> Iterator[Invocation]:
@@ -56,11 +67,11 @@ class Objects:
 
     def change(self, via: Via = None, *, times: int = 1, rare: bool = False) -> int:
         """Change each object. A class's commands take turns, whatever their weights; with `rare`, the rarest half."""
-        return self._each(lambda key: (op for _ in range(times) for op in self._source.change(key, rare=rare)), via)
+        return self._store(lambda key: (op for _ in range(times) for op in self._source.change(key, rare=rare)), via)
 
     def add(self, via: Via = None, *, times: int = 1) -> int:
         """Change each object in a way that would show if it happened twice, such as by appending to it."""
-        return self._each(lambda key: (op for _ in range(times) for op in self._source.addition(key)), via)
+        return self._store(lambda key: (op for _ in range(times) for op in self._source.addition(key)), via)
 
     def remove(self, via: Via = None) -> int:
         """Remove every second object, or parts of it; then add to the last object and empty it.
@@ -109,6 +120,8 @@ class Objects:
         The commands are new ones, unless an earlier result of `commands` is given.
         """
         chosen = self.commands() if commands is None else commands
+        if self._large is not None:
+            self._large.before_commands(at_once=len(chosen))
         return [self._session.beside(partial(self._send, op, via)) for op in chosen]
 
     def send_repeatable(self, via: Via = None) -> Callable[[Via], int]:
@@ -158,13 +171,22 @@ class Objects:
         session = self._session
         if (keys := list(filter(self._source.is_in_doubt, self.keys))) and session.has("status"):
             session.append_entry(session.leader())
-            Objects(session, self._source, keys, self._answers).query(via)
+            self._part(keys).query(via)
 
     def _send(self, op: Invocation, via: Via) -> Answer:
         answer = self._session.send(op, via)
         self._source.note(op, answer.outcome, answer.result)
         self._answers.note_query(op, answer.outcome)
         return answer
+
+    def _store(self, commands: Callable[[int], Iterable[Invocation]], via: Via, *, is_new: bool = False) -> int:
+        """Like `_each`, for commands with new values."""
+        if self._large is not None:
+            self._large.before_commands()
+        succeeded = self._each(commands, via, is_new=is_new)
+        if succeeded and self._large is not None:
+            self._large.after_commands()
+        return succeeded
 
     def _each(self, requests: Callable[[int], Iterable[Invocation]], via: Via, *, is_new: bool = False) -> int:
         """Send each object its requests, and return how many succeeded.

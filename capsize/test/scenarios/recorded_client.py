@@ -4,6 +4,7 @@ import threading
 from dataclasses import replace
 from typing import Any
 
+from capsize.checker.models import CasRegister
 from capsize.checker.spec.arguments import Arguments
 from capsize.errors import no_such
 from capsize.history.operation import Invocation, Value, freeze, thaw
@@ -49,6 +50,8 @@ class RecordedClient:
         if self._words and f not in self._words:
             raise no_such(f"operation of the workload {self._workload.name}", f, self._words)
         op = Invocation(f, key, self._argument(f, value))
+        if self._workload.spelling is not None and self._workload.model is not CasRegister:
+            self._workload.spelling.plain_keys.add(key)  # the caller may compute with its values, as `incr` does
         with self._turn:
             answer = self._sender.send_with(self._worker, op)
         return answer if self._is_plain else replace(answer, result=comparable(answer.frozen))

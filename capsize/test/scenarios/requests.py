@@ -12,13 +12,15 @@ from capsize.test.clients.load import Load
 from capsize.test.clients.optional_operations import can_delete
 from capsize.test.monitors.key_groups import TRIES_PER_GROUP
 from capsize.test.scenarios.answers import Answers
+from capsize.test.scenarios.conditions.size import BURST, LargeValues
+from capsize.test.scenarios.conditions.values import choose_values
 from capsize.test.scenarios.control import ClusterControl
 from capsize.test.scenarios.load_objects import LoadObjects, LoadTally
 from capsize.test.scenarios.manual_nemesis import NotLanded
 from capsize.test.scenarios.objects import Objects
-from capsize.workloads.framework.key_objects import KeyObjects
 from capsize.workloads.framework.objects import ObjectSource, has_objects
 from capsize.workloads.framework.spec_workload import SpecWorkload
+from capsize.workloads.large import LargeRegisters
 
 OBJECTS = 12
 WATCHED = 4
@@ -42,14 +44,19 @@ class Requests:
         """The objects that the scenario has asked for last."""
         self._unread_fillers: list[Objects] = []
         self._filler_commands = 0
+        self._large: LargeValues | None = None
+        self._backlog: Objects | None = None
+        """The objects that get the next burst of a backlog."""
+        self._unread_backlog: list[Objects] = []
         self._load_users = 0
         self._lock = threading.Lock()
 
     def connect(self) -> None:
-        """Begin to follow the answers of all clients."""
+        """Begin to follow the answers of all clients, and apply the conditions on values."""
         workload = self._test.plan.workload
         self.answers, self._tally = Answers(workload), LoadTally(frozenset(workload.reads))
         self._test.recorder.listeners += [self.answers.note_any, self._tally.note]
+        self._large = choose_values(self._session, self._send_burst)
 
     def end_scenario(self) -> None:
         """Let the watchers return to the objects of the random load."""
@@ -64,9 +71,11 @@ class Requests:
 
     def new_objects(self, count: int, *, large: bool = False) -> Objects:
         """Return objects for the scenario itself. Watchers follow the first few."""
-        objects = self.latest = self._new_objects(count)
-        if large and isinstance(self._source, KeyObjects):
-            self._source.enlarge(objects.keys)
+        objects = self.latest = self._new_objects(count, self._large)
+        if self._large is not None:
+            self._large.add_objects(objects.keys, large=large)
+        if large and isinstance(workload := self._test.plan.workload, LargeRegisters):
+            workload.largest_keys.update(objects.keys)
         if self._source is not None:
             self._watch(objects.keys[:WATCHED])
         return objects
@@ -75,7 +84,7 @@ class Requests:
         if isinstance(workload := self._test.plan.workload, SpecWorkload):
             workload.watch_also(keys, are_busy=True)
 
-    def _new_objects(self, count: int) -> Objects:
+    def _new_objects(self, count: int, large: LargeValues | None = None) -> Objects:
         if (source := self._source) is None:
             return LoadObjects(self._session, self.load, self._tally, count)
         cluster = self._test.cluster
@@ -85,7 +94,7 @@ class Requests:
             batches = [source.new_keys(count)]
         for keys in batches if source.has_own_keys else ():
             self._test.recorder.scripts(keys[0], [UNSCRIPTED] * len(keys))
-        return Objects(self._session, source, [key for keys in batches for key in keys], self.answers)
+        return Objects(self._session, source, [key for keys in batches for key in keys], self.answers, large)
 
     def _keys_of_one_group(self, source: ObjectSource, count: int) -> list[int]:
         """Return up to `count` new keys of the session's Raft group. If it has none yet, the first key chooses it."""
@@ -110,18 +119,37 @@ class Requests:
     def fill_log(self, entries: int) -> int:
         """Send about `entries` commands to objects that are used for nothing else; return how many succeeded."""
         sent = 0
+        if self._large is not None:
+            self._large.before_filling()
         while sent < entries:
             if not self._unread_fillers or self._filler_commands >= FILLERS * FILLER_COMMANDS:
                 self._unread_fillers.append(self._new_objects(FILLERS))
                 self._filler_commands = 0
+                if self._large is not None:
+                    self._large.add_objects(self._unread_fillers[-1].keys, fillers=True)
             succeeded = self._unread_fillers[-1].change(times=max(1, min(entries - sent, FILLER_COMMANDS) // FILLERS))
             self._session.require(succeeded, "no command succeeded while the log was filled")
             sent, self._filler_commands = sent + succeeded, self._filler_commands + succeeded
         return sent
 
+    def _send_burst(self) -> int:
+        """Send large values to several objects at once; return how many succeeded. Registers get several in turn."""
+        assert self._large is not None
+        assert self._source is not None
+        if (objects := self._backlog) is None:
+            objects = self._new_objects(BURST)
+            self._large.add_objects(objects.keys, large=True, fillers=True)
+            self._unread_backlog.append(objects)
+        commands = [op for key in objects.keys if (op := self._source.storing(key)) is not None]
+        succeeded = sum(answer.result().outcome == "ok" for answer in objects.submit(commands=commands))
+        overwrites = all(op.f in ("write", "put") for op in commands)
+        self._backlog = objects if overwrites and succeeded == len(commands) else None
+        return succeeded
+
     def take_fillers(self) -> list[Objects]:
         """Return the fillers that have not been read yet. They get no further commands, which could hide a loss."""
-        fillers, self._unread_fillers = self._unread_fillers, []
+        fillers = [*self._unread_fillers, *self._unread_backlog]
+        self._unread_fillers, self._unread_backlog, self._backlog = [], [], None
         return [each for each in fillers if each.queries()]
 
     @contextlib.contextmanager
