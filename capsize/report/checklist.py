@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from capsize.analysis.scenario_results import FIGURE, Outcome, ScenarioResult, Unplayed, describe_lack, results_of
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Verdict
+from capsize.report.stored_run import StoredRun
 from capsize.text.formatting import count, visible
 from capsize.text.joining import joined
 from capsize.text.wrapping import wrapped
@@ -18,7 +19,6 @@ WORDS = {
     Outcome.WITHOUT_EVIDENCE: "played",
     Outcome.MISSED: "missed",
 }
-UNPROVEN = (Outcome.WITHOUT_EVIDENCE, Outcome.MISSED)
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,13 +58,16 @@ def checklist(verdict: Verdict) -> list[Row]:
     ]
 
 
-def unproven_result(verdict: Verdict) -> str | None:
+def unproven_result(run: StoredRun) -> str | None:
     """Return "skipped", "missed" or "played" for a test whose history is valid, but that has not passed."""
-    rows = checklist(verdict)
-    if verdict.valid is not True or any(row.result.outcome not in UNPROVEN for row in rows):
+    rows = checklist(run.verdict) if run.word == "valid" else []
+    if rows and all(row.result.outcome == Outcome.MISSED for row in rows):
+        return rows[0].word
+    if len(rows) != 1 or run.facts.child("config").text("schedule"):
         return None
-    is_several = len(rows) > 1 and any(row.result.outcome == Outcome.WITHOUT_EVIDENCE for row in rows)
-    return rows[0].word if rows and not is_several else None
+    if run.played_conditions and run.conditions is None:  # it has only repeated the test without conditions
+        return "skipped"
+    return rows[0].word if rows[0].result.outcome == Outcome.WITHOUT_EVIDENCE else None
 
 
 def _remark(result: ScenarioResult) -> str:

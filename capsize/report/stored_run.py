@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from capsize.errors import StoreError
-from capsize.history.cluster.conditions import played_conditions
+from capsize.history.cluster.conditions import PlayedCondition, played_conditions
 from capsize.history.json_object import JsonObject
 from capsize.history.migrations.runs import is_further_cluster, other_clusters
 from capsize.history.migrations.verdicts import read_verdict
@@ -71,12 +71,17 @@ class StoredRun:
         return "unreadable" if self.problems else self.word or "not judged"
 
     @property
+    def played_conditions(self) -> list[PlayedCondition]:
+        """The conditions of its test, applied or skipped; none if run.json is damaged."""
+        try:
+            return played_conditions(self.facts)
+        except AttributeError, LookupError, TypeError:
+            return []
+
+    @property
     def conditions(self) -> str | None:
         """The conditions that its test has applied, in words that complete "played …"."""
-        try:
-            applied = [each for each in played_conditions(self.facts) if each.skipped is None]
-        except AttributeError, LookupError, TypeError:  # run.json is damaged
-            return None
+        applied = [each for each in self.played_conditions if each.skipped is None]
         words = ", ".join(str(each.says) for each in applied)
         if needed := [str(each.says) for each in applied if each.is_needed]:
             words += f"; it fails only {joined(needed)}"

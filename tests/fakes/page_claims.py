@@ -55,6 +55,9 @@ def false_claims(folder: Path, *screens: str) -> list[str]:
     verdict = json.loads((folder / "verdict.json").read_text())
     outcomes = [each["outcome"] for each in verdict["figures"].get("scenarios", {}).get("results", ())]
     has_passed = verdict["valid"] is True and (len(outcomes) != 1 or outcomes == ["passed"])
+    run = json.loads((folder / "run.json").read_text())
+    if outcomes and run.get("config", {}).get("conditions"):
+        has_passed &= any(each["skipped"] is None for each in run.get("conditions", ()))
     if ("<h1>valid</h1>" in page) != has_passed:
         wrong.append(f"the heading does not fit the verdict {verdict['valid']} with {outcomes}")
     return wrong

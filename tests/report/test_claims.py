@@ -51,10 +51,23 @@ def test_only_a_test_that_has_passed_is_called_valid(tmp_path, ending):
     assert false_claims(folder) == []
 
 
+@pytest.mark.slow
+def test_a_test_whose_conditions_had_no_effect_is_called_skipped(tmp_path):
+    def without_effect(_name, finished):
+        store.write_json(finished.folder / store.RUN, store.read_json(finished.folder / store.RUN) | {"conditions": []})
+        return finished.verdict
+
+    play(tmp_path, "run --conditions large", change=without_effect)
+    row = record_of(tmp_path).tests[0]
+    assert f"<h1>{row.result}</h1>" == "<h1>skipped</h1>" in (tmp_path / row.folder / store.REPORT).read_text()
+    assert false_claims(tmp_path / row.folder) == []
+
+
 def test_the_judge_sees_false_claims(tmp_path):
     events = with_failed_heal(fault("kill", ["n1"], 3, 4))
     (tmp_path / store.HISTORY).write_text("\n".join(map(json.dumps, events)))
     (tmp_path / store.VERDICT).write_text('{"valid": false, "figures": {}}')
+    (tmp_path / store.RUN).write_text("{}")
     row = '<tr><td><button data-fault="0">kill</button></td><td>✓ landed, healed</td></tr>'
     (tmp_path / store.REPORT).write_text(f"<h1>valid</h1> faults landed 2/2 {row}")
     assert len(false_claims(tmp_path, "All faults were healed; kill was healed at 4.000 s")) == 5

@@ -296,7 +296,7 @@ class Catalogue:
             suite=facts.text("suite"),
             test=name_text(facts.get("test") or "", 200),
             pytest=name_text(facts.get(PYTEST) or "", 200),
-            unproven=unproven_result(verdict) or "",
+            unproven=unproven_result(run) or "",
             is_part=run.is_part,
             part_ids=tuple(run.parts),
         )

@@ -24,7 +24,7 @@ HEADLINES = {
 }
 
 UNPROVEN = {
-    "skipped": "The scenario does not apply, so its rule was not tested",
+    "skipped": "This test does not apply, so it proves nothing",
     "missed": "The scenario did not reach its state, so its rule was not tested",
     "played": "No anomaly was found, but nothing shows that the scenario reached its state",
 }
@@ -50,10 +50,12 @@ def heading_of(
     states = summary.states[:MAX_STATES] if summary else ()
     lines = [("" if index else "Nodes", shown(state)) for index, state in enumerate(states)]
     lines += [(label, shown(text)) for label, text in _lines(run, summary).items() if text]
+    skipped = [each for each in run.played_conditions if each.skipped is not None]
+    lines += [("Without", shown(f"the condition {each.name}: {each.skipped}")) for each in skipped]
     commands = [summary.next_step] if summary else []
     if summary is None and not run.facts.text("suite"):  # else the page of its run has the next step
         commands = [each.text("command") for each in _untested(run).children("commands")]
-    if result := unproven_result(run.verdict):
+    if result := unproven_result(run):
         why = [("Why", row.remark) for row in checklist(run.verdict) if row.remark]
         return Heading(result, _facts(run, history, faults), UNPROVEN[result], [*why, *lines], [])
     return Heading(run.word or "unknown", _facts(run, history, faults), headline, lines, [*filter(None, commands)])
