@@ -4,6 +4,7 @@ import shlex
 from collections.abc import Sequence
 from pathlib import Path
 
+from capsize.diagnosis.catalog import anomaly_name
 from capsize.diagnosis.known_bugs import matches
 from capsize.history import store
 from capsize.history.suite_record import Result, ResultRow, SuiteRecord
@@ -49,7 +50,17 @@ def headline(record: SuiteRecord) -> str:
 
 def failure_name(row: ResultRow) -> str:
     """Return what went wrong in a failed test. It begins with the anomaly that the test's screen begins with."""
-    return " and ".join(filter(None, [row.effect, row.failure]))
+    return " and ".join(map(_with_anomaly_name, filter(None, [row.effect, row.failure])))
+
+
+def _with_anomaly_name(failure: str) -> str:
+    """Return a failure that begins with the id of an invariant as its screen has it.
+
+    >>> _with_anomaly_name("I19"), _with_anomaly_name("majority-stalled during kill")
+    ('unsafe-read (I19)', 'majority-stalled during kill')
+    """
+    first, space, rest = failure.partition(" ")
+    return failure if anomaly_name(first) == first else f"{anomaly_name(first)} ({first}){space}{rest}"
 
 
 def row_lines(row: ResultRow, max_lines: int | None = None) -> list[str]:

@@ -12,6 +12,7 @@ from threading import Lock
 from typing import Any
 
 from capsize.cluster.backends.run_manifest import ProcessIdentity
+from capsize.diagnosis.catalog import anomaly_name
 from capsize.errors import StoreError
 from capsize.history.health_figures import HealthFigures
 from capsize.history.json_object import JsonObject
@@ -356,6 +357,7 @@ def record_row(record: SuiteRecord, *, goes_on: bool) -> RunRow:
         state = "running"
     elif record.exit_code is None and not goes_on:
         because = "capsize ended before the run did"
+    anomalies = (visible(anomaly_name(test.anomaly), 60) for test in record.tests if test.anomaly)
     return RunRow(
         SUITES,
         f"{record.name}.html",
@@ -367,7 +369,7 @@ def record_row(record: SuiteRecord, *, goes_on: bool) -> RunRow:
         options=_options_text(record.options),
         seed=record.seed,
         operations=sum(test.operations for test in record.tests),
-        anomalies=tuple(Counter(visible(test.anomaly, 60) for test in record.tests if test.anomaly).items()),
+        anomalies=tuple(Counter(anomalies).items()),
         because=visible(because, 300),
         campaign=visible(record.campaign or "", 80),
         record=record,
