@@ -19,6 +19,7 @@ from capsize.cluster.node import Command, Node
 from capsize.cluster.protocols.http_client import HttpStatusError
 from capsize.cluster.system import NodeStatus, System
 from capsize.errors import AdapterError, CapsizeError, DefiniteError, in_words
+from capsize.nemesis.member_answers import MemberAnswers, is_unreachable
 from capsize.nemesis.state.elections import Elections
 from capsize.raft.runtime.client import NotDone
 from capsize.waiter import Waiter
@@ -50,12 +51,8 @@ def is_refusal(error: BaseException | None) -> bool:
     if isinstance(error, HttpStatusError):
         return error.status != 504 and "timed out" not in str(error.body)
     if isinstance(error, DefiniteError | NotDone):
-        return not _is_unreachable(error)
+        return not is_unreachable(error)
     return error is not None and is_refusal(error.__cause__)
-
-
-def _is_unreachable(error: BaseException | None) -> bool:
-    return error is not None and (isinstance(error, OSError) or _is_unreachable(error.__cause__))
 
 
 class ClusterAdmin:
@@ -70,6 +67,7 @@ class ClusterAdmin:
         """For each node whose last request to be added was answered with a refusal, that answer."""
         self.unanswered_removals: set[str] = set()
         """Nodes with a removal whose outcome is unknown: it may take effect at any later time."""
+        self.member_answers = MemberAnswers()
         self.gives_up: Callable[[], bool] = bool
         """Returns whether no change of members is worth waiting for: the test has failed, or has no leader for good."""
         self.away = frozenset[str]()
@@ -233,11 +231,34 @@ class ClusterAdmin:
     def remove_through(self, through: Node, name: str) -> None:
         """Ask one node, once, to remove `name`. Raises what the hook does."""
         try:
-            self.system_of(name).remove_member(through, self.node(name))
+            with self.member_answers.request(name, votes=False, via=through.name):
+                self.system_of(name).remove_member(through, self.node(name))
         except Exception as error:  # a client call
             if not is_refusal(error):
                 self.unanswered_removals.add(name)
             raise
+
+    def add_through(self, through: Node, name: str) -> None:
+        """Ask one node, once, to add `name`. Raises what the hook does."""
+        with self.member_answers.request(name, votes=True, via=through.name):
+            self.system_of(name).add_member(through, self.node(name))
+
+    def committed_voters(self) -> tuple[str, tuple[str, ...]] | None:
+        """Commit a write; return the only leader, and the voters that it names then. None if one of these fails."""
+
+        def leaders() -> list[str]:
+            return [name for name, status in self.statuses().items() if status.role == "leader"]
+
+        if not (self.has("status") and self.can_write() and self.group == self._cluster.main_group):
+            return None
+        if len(before := leaders()) != 1:
+            return None
+        try:
+            self.write(before[0])
+        except Exception:  # a client call
+            return None
+        voters = self._members(self.node(before[0]))
+        return (before[0], voters) if voters and leaders() == before else None
 
     def wipe(self, name: str) -> None:
         """Delete the data of a removed node. It stays down until a request to add it is accepted."""
@@ -263,7 +284,7 @@ class ClusterAdmin:
 
         def ask(through: Node) -> None:
             try:
-                self.system_of(name).add_member(through, self.node(name))
+                self.add_through(through, name)
             except Exception as error:  # a client call
                 leader = self.leader()[0] if self.has("status") else through.name
                 counts = through.name == leader and through.name != name
@@ -354,7 +375,7 @@ class ClusterAdmin:
 
     def force_alone(self, name: str) -> None:
         """Make the next start of the stopped node a cluster of one."""
-        self._forget_terms()
+        self._forget_past()
         self.system_of(name).force_alone(self.node(name))
 
     def backup(self, name: str) -> bytes:
@@ -363,10 +384,11 @@ class ClusterAdmin:
 
     def restore(self, name: str, backup: bytes) -> None:
         """Give `name` the state of the backup."""
-        self._forget_terms()
+        self._forget_past()
         self.system_of(name).restore(self.node(name), backup)
 
-    def _forget_terms(self) -> None:
+    def _forget_past(self) -> None:
+        self.member_answers.is_over = True
         for elections in list(self._elections.values()):
             elections.forget_terms()
 

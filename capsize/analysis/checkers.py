@@ -24,6 +24,7 @@ from capsize.checker.cluster.crashed import check_crashes
 from capsize.checker.cluster.durability import check_durability
 from capsize.checker.cluster.expectations import check_expectations
 from capsize.checker.cluster.health import Health
+from capsize.checker.cluster.member_answers import check_member_answers
 from capsize.checker.cluster.members import check_members
 from capsize.checker.cluster.observations import check_observations
 from capsize.checker.cluster.polled_status import check_polls
@@ -200,6 +201,7 @@ CHECKERS: Mapping[str, Row] = {
     "replies": Row(_check_replies),
     "expectations": Row(lambda evidence: check_expectations(evidence.timeline)),
     "members": Row(lambda evidence: check_members(evidence.history)),
+    "member-answers": Row(lambda evidence: check_member_answers(evidence.timeline)),
     "progress": Row(lambda run: check_progress(run.history, run.nodes, run.reads, run.system.start_timeout_s)),
     WORKLOAD: Row(_check_workload, simulated=_check_simulated_operations),
     "raft-invariants": Row(raft_checks.check_invariants, simulated=simulated_invariants.check_invariants),

@@ -42,7 +42,7 @@ from capsize.supervisor import SupervisedThread, Supervisor, UnexpectedEnd
 from capsize.test.clients.client_process import ClientProcesses
 from capsize.test.clients.pool import ClientPool
 from capsize.test.clients.warm_up import warm_up_programs
-from capsize.test.evidence.members import ask_members, record_refused_members
+from capsize.test.evidence.members import agreed_voters, ask_members, record_refused_members
 from capsize.test.evidence.removal import collect_logs_for_error, remove_cluster
 from capsize.test.interrupts import Interrupted, Interruption
 from capsize.test.liveness.group_probes import GroupProbes
@@ -259,6 +259,8 @@ class RunningTest:
         self.supervisor.listen(self._record_unexpected_end)
         admin = ClusterAdmin(cluster, timeout_s=self.config.recovery_timeout_s, waiter=self._heal_waiter)
         admin.gives_up = self._gives_up_members
+        admin.member_answers.record = self.recorder.nemesis
+        admin.member_answers.first_voters = agreed_voters(self.first_members)
         self._stack.callback(self._heal_waiter.cancel)
         SupervisedThread("heal-limit", self._limit_healing).start()
         active = self.active = ActiveFaults(cluster.nodes, cluster.restart, admin, self.waiter.detached())

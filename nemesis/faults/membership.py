@@ -20,6 +20,7 @@ from contextlib import AbstractContextManager
 from dataclasses import dataclass, field, replace
 from typing import Any
 
+from capsize.checker.cluster.member_answers import SPREAD
 from capsize.checker.liveness.member_changes import LINE, Stage
 from capsize.cluster.node import Node
 from capsize.errors import BackendError, Declined, StoreError, in_words
@@ -32,6 +33,9 @@ from capsize.nemesis.faults.process import probe_gone, probe_processes
 REPORTED_WITHIN_S = 3.0
 READMITTED_WITHIN_S = 10.0
 """How long a request to add a member is repeated while other faults may be active."""
+SPREAD_S = 1.0
+CONTRADICTED_S = 5.0
+"""How long a leader's list of voters may contradict an answer: some systems update that list in the background."""
 
 
 @dataclass
@@ -95,6 +99,8 @@ def readmit(active: ActiveFaults, node: Node, *, within_s: float = READMITTED_WI
         _settle(active, name, within_s)
     if gives_up_members(active):
         raise BackendError(f"{name} stays removed")
+    _look(active, name)
+    lines = active.admin.member_answers.lines[name]
     record_change(active, name, Stage.ADDING)
     if not node.process().alive:
         wiped = active.held("wiped", name) or active.admin.is_emptied(name)
@@ -108,6 +114,32 @@ def readmit(active: ActiveFaults, node: Node, *, within_s: float = READMITTED_WI
     if voting:
         active.admin.add(name, within_s=within_s)
         rejoining.discard(name)
+        if active.admin.member_answers.lines[name] > lines:
+            _look(active, name)
+
+
+def _look(active: ActiveFaults, name: str) -> None:
+    """Record whether the node votes, if the cluster commits a write now. A result that breaks a promise must last."""
+    answers, began_s = active.admin.member_answers, active.waiter.now_s()
+    lines = answers.lines[name]
+    while lines and (seen := active.admin.committed_voters()) is not None:
+        (leader, voters), still_s = seen, round(active.waiter.now_s() - began_s, 1)
+        if still_s >= CONTRADICTED_S or not answers.contradicts(name, votes=name in voters):
+            answers.note_look(name, lines, votes=name in voters, leader=leader, voters=sorted(voters), still_s=still_s)
+            return
+        if not active.waiter.sleep(AGAIN_S, "a change of members"):
+            return
+
+
+def _await_spread(active: ActiveFaults, name: str) -> None:
+    """After a confirmed removal, record if a majority soon knows of it. The system may take the node back later."""
+
+    def has_spread() -> bool:
+        aware = [voters for voters in active.admin.accounts().values() if voters and name not in voters]
+        return any(2 * len(aware) > len(voters) + 1 for voters in aware)
+
+    if active.waiter.until(has_spread, SPREAD_S, "a change of members"):
+        active.admin.member_answers.note(name, SPREAD)
 
 
 def _settle(active: ActiveFaults, name: str, within_s: float) -> None:
@@ -154,6 +186,7 @@ def _remove(active: ActiveFaults, node: Node) -> None:
         record_change(active, node.name, Stage.REMOVING)
         active.admin.remove(node.name)
         record_change(active, node.name, Stage.REMOVED)
+        _await_spread(active, node.name)
     finally:
         notes.open.discard(node.name)
 

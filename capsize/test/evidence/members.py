@@ -34,6 +34,12 @@ def ask_members(cluster: Cluster) -> dict[str, Answer]:
     return {name: answer for name, answer in sorted(cluster.at_once(ask).items()) if not isinstance(answer, Exception)}
 
 
+def agreed_voters(answers: Mapping[str, Answer]) -> frozenset[str]:
+    """Return the nodes that all answers name as voters."""
+    lists = [answer["voters"] for answer in answers.values()]
+    return frozenset(name for voters in lists for name in voters if all(name in others for others in lists))
+
+
 def record_members(
     cluster: Cluster,
     active: ActiveFaults,

@@ -139,8 +139,9 @@ class Members:
             raise UsageError(f"begin_addition: {node.name} is a voter; call remove_member first")
         self._session.require(node.process().alive, f"{node.name} does not run; add it as a learner first")
         self._notes.open.add(node.name)
-        system = self._session.test.active.admin.system_of(node.name)
-        return self._begin("add_member", node, via, partial(system.add_member, via, node))
+        return self._begin(
+            "add_member", node, via, partial(self._session.test.active.admin.add_through, via, node.name)
+        )
 
     def _require_hook(self, hook: str) -> None:
         self._require_main_group()

@@ -44,9 +44,16 @@ def _call(
     opened = members.open_removal(node) if is_removal and removal is None else None
     failure: Exception | None = None
     result = None
+    answers, via = session.test.active.admin.member_answers, keywords.get("through", nodes[0])
+    is_change = is_removal or name == "add_member"
     with contextlib.suppress(NotLanded), session.step(name, node):
         try:
-            result = call()
+            with (
+                answers.request(node.name, votes=not is_removal, via=via.name)
+                if is_change
+                else contextlib.nullcontext()
+            ):
+                result = call()
         except Exception as error:  # the caller gets it, once the step has ended
             failure = error
             raise NotLanded(in_words(error)) from None

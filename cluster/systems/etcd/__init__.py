@@ -366,7 +366,10 @@ class Etcd(System):
         del self._learners[name]
 
     def remove_member(self, through: Node, node: Node) -> None:
-        for member in self._listed(through):
+        members = self._listed(through)
+        if node.name not in map(self._node_name, members):  # `through` may not know yet that the node has returned
+            members = self._listed(through, linearizable=True)
+        for member in members:
             if self._node_name(member) == node.name:
                 self._learners.pop(node.name, None)
                 body = {"ID": str(member["ID"])}
