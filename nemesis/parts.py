@@ -141,6 +141,11 @@ class Combination(NamedTuple):
         return False if self.who == "leader" and self.away in CUT_OFF else None
 
     @property
+    def has_one_snapshot(self) -> bool:
+        """Whether the leader takes exactly one snapshot meanwhile: a second one may repair what the first has done."""
+        return (self.meanwhile, self.size) == ("snapshot", "one")
+
+    @property
     def is_varied(self) -> bool:
         """Whether it is about the state that the node rebuilds, and not only about its log or its files."""
         rebuilds = self.meanwhile == "snapshot" or self.away == "killed" or self.who == "joined"
@@ -154,6 +159,8 @@ class Combination(NamedTuple):
         """
         who, away, meanwhile, size, back, then = (value.says for value in self.values)
         missed = size if self.meanwhile == "commands" else f"{meanwhile} and {size}"
+        if self.has_one_snapshot:
+            missed = "exactly one snapshot"
         return f"{who.capitalize()} {away} during {missed}, and {back}; now it {then}"
 
     def why_unfair(self) -> str | None:

@@ -401,6 +401,14 @@ RULES: tuple[Rule, ...] = (
         "An installed snapshot replaces the node's state.",
         "§7, Figure 13",
         (Caught("snap.no_reset_state", "installed-snapshot"),),
+        written=("installed-snapshot", "follower/paused/snapshot/one/plain/votes"),
+    ),
+    Rule(
+        "newest-snapshot-stays",
+        "snapshots",
+        "A node never replaces its snapshot by one with a smaller index.",
+        "§7, Figure 13",
+        (Caught("snap.own_replaces_installed", "snapshot-race"),),
     ),
     Rule(
         "snapshot-arrives",
@@ -477,6 +485,7 @@ RULES: tuple[Rule, ...] = (
         (
             Caught("reply.lost_as_fail", "old-leader:deaf"),
             Caught("reply.timeout_as_fail", "old-leader:deaf"),
+            Caught("member.open_change_refused", "members:leader-leaves"),
         ),
     ),
     Rule(

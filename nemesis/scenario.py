@@ -250,6 +250,14 @@ SCENARIOS: Mapping[str, type[Scenario]] = dict(
             shares=2,
         ),
         _scenario(
+            "snapshot-race",
+            "Send a node a snapshot while it still saves an older one of its own, and restart it",
+            "partition",
+            "kill",
+            "slow-disk:fsync",
+            snapshots=True,
+        ),
+        _scenario(
             "broken-transfer", "Break off and delay a snapshot while the leader stays", "partition", snapshots=True
         ),
         _scenario(
@@ -484,6 +492,7 @@ SCENARIOS: Mapping[str, type[Scenario]] = dict(
         ),
         _generated("leader/stuck-disk/commands/few/plain/votes"),
         _generated("follower/paused/snapshot/few/plain/votes"),
+        _generated("follower/paused/snapshot/one/plain/votes"),
         _generated("leader/mute/commands/few/plain/answers"),
         _generated("leader/paused/commands/few/plain/leads"),
         _generated("leader/late/commands/few/plain/answers", plays=2),

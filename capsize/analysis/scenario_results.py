@@ -111,7 +111,7 @@ def describe_lack(lacks: Sequence[str]) -> str:
     'without evidence: that needs last_index and base_index in the status, and --disk fuse'
     """
     if FULL_FAULT in lacks:
-        return "it reached its state only in a second try, with half the delay"
+        return "it reached its state only in a second try, with a weaker fault"
     in_status = " and ".join(name for name in lacks if name != "disk")
     needs = [f"{in_status} in the status"] if in_status else []
     needs += ["--disk fuse"] if "disk" in lacks else []

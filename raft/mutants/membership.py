@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 from ..configuration import Configuration
 from ..core import Core
 from ..events import Snapshot
@@ -34,6 +36,25 @@ class MemberConfirmedBeforeCommit(Core):
         if (waiting := self.pending.get(self.log.last_index)) is not None and waiting.rid == rid:
             del self.pending[self.log.last_index]
             self.answer(None, rid, "ok", None, "", self.log.last_index)
+
+
+@mutant(
+    "member.open_change_refused",
+    "a leader reports a change as refused when it gives up waiting for the commit",
+    "durability",
+    bites_with="--faults members:leader-leaves",
+    needs_scenario=True,
+)
+class MemberOpenChangeRefused(Core):
+    change_rid: str | None = None
+
+    def change(self, rid: str, action: str, node: str) -> None:
+        self.change_rid = rid
+        super().change(rid, action, node)
+
+    def answer(self, origin: str | None, rid: str, outcome: str, result: Any, error: str, log_index: int) -> None:
+        is_open = rid == self.change_rid and outcome == "info"
+        super().answer(origin, rid, "fail" if is_open else outcome, result, error, log_index)
 
 
 @mutant(

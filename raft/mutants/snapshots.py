@@ -146,6 +146,21 @@ class SnapshotWriteErrorIgnored(DiskStorage):
 
 
 @mutant(
+    "snap.own_replaces_installed",
+    "a server's own snapshot replaces a newer one that was installed while it was being written",
+    "I13",
+    bites_with="--faults snapshot-race",
+    needs_scenario=True,
+)
+class SnapshotOwnReplacesInstalled(Core):
+    def install(self, snapshot: Snapshot) -> None:
+        unfinished = self._under_way[-1][1] if self._taking else None
+        super().install(snapshot)
+        if unfinished is not None:
+            self.save_snapshot(unfinished)
+
+
+@mutant(
     "snap.keep_conflicting_log",
     "after InstallSnapshot, a follower keeps conflicting entries after the snapshot",
     control=True,

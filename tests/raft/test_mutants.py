@@ -68,6 +68,8 @@ def test_only_these_mutants_are_spared_the_simulator_and_a_golden_trial() -> Non
         "member.removed_never_stands",
         "member.installed_not_saved",
         "member.confirmed_before_commit",
+        "member.open_change_refused",
+        "snap.own_replaces_installed",
         "term.distant_ignored",
         "read.lease_after_transfer",
         "force.drops_log",

@@ -9,7 +9,7 @@ AIMED_AT = "aimed_at"
 LACKS = "lacks"
 """In the detail of a scenario's probe line: the fields of `status` that would have shown its state, or "disk"."""
 FULL_FAULT = "full-fault"
-"""Among these: a second try has halved the delay of its fault, so it does not show what the scenario claims."""
+"""Among these: a second try has used a weaker fault, so it does not show what the scenario claims."""
 
 
 def is_reached(scenario: RecordedFault) -> bool:

@@ -17,8 +17,6 @@ MAX_ENTRIES, FILL_S = 1500, 6.0
 """The log is filled with at most this many commands, for at most this time."""
 BLIND_ENTRIES = 400
 """How many commands are sent for a snapshot that would not show."""
-IDLE_PERIODS, MAX_IDLE_S = 1.25, 15.0
-"""For how many periods of a suspected timer a node is watched while it is idle, and the longest such watch."""
 PROVOKE_S = 2.0
 BATCH = 16
 
@@ -82,33 +80,9 @@ class Compaction:
     def _has_shown(self, watch: NodeWatch) -> bool:
         """Return whether the node has taken a snapshot. A file is one only if an idle node does not replace it."""
         if (has_taken := watch.took_snapshot()) is None and (signs := watch.signs()):
-            self._watch_idle(watch.node, signs)
+            watch.without_timers(signs)
             has_taken = watch.took_snapshot()
         return bool(has_taken)
-
-    def _watch_idle(self, node: Node, signs: list[str]) -> None:
-        """Send nothing for as long as a timer would need to repeat these operations, and note which of them it does.
-
-        The node has made each of them some times since the test began, which bounds the period of such a timer. An
-        operation must come twice more, because the last commands may cause one further snapshot.
-        """
-        session, counts = self._session, node.disk.counts()
-        period_s = session.test.clock.now_ns() / 1e9 / max(1, min(counts[name] for name in signs) - 1)
-        if period_s > MAX_IDLE_S:
-            return
-
-        def have_recurred(times: int) -> bool:
-            now = node.disk.counts()
-            return all(now[name] >= counts[name] + times for name in signs)
-
-        for times in (1, 2):
-            if not session.until(partial(have_recurred, times), IDLE_PERIODS * period_s, "an idle node"):
-                break
-        else:
-            session.is_snapshot_sign |= dict.fromkeys(signs, False)
-            return
-        later = node.disk.counts()
-        session.is_snapshot_sign |= {name: True for name in signs if later[name] < counts[name] + times}
 
     def request(self, nodes: Iterable[Node]) -> None:
         """Ask these nodes for a snapshot, if there is a hook, and wait only for their answers."""

@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from typing import NamedTuple, NoReturn
 
 from capsize.cluster.node import Node
-from capsize.errors import UsageError
+from capsize.errors import Refused, UsageError
 from capsize.test.scenarios.compaction import MAX_ENTRIES, Compaction
 from capsize.test.scenarios.control import ClusterControl, progress_of
 from capsize.test.scenarios.log_marks import LogMarks, written_by
@@ -39,10 +39,14 @@ class Gap:
     snapshot_indexes: frozenset[int]
     """The indexes that the leader's snapshot may have, and that the node would not choose for one of its own."""
     marks: LogMarks | None
+    entries: int
+    """It lacks at least this many entries: with an empty disk, all of them."""
     is_compacted: bool = True
     """Whether the leader has shown a snapshot. Without one, marks that are missing prove nothing."""
     is_interrupted: bool = False
     """Whether a fault may hit the node while it catches up. Its status then says little about what was on its way."""
+    is_once: bool = False
+    """Whether the leader may take only one snapshot. Further entries would then be no remedy."""
 
 
 class Lagging:
@@ -61,26 +65,39 @@ class Lagging:
         """Whether a node has received a snapshot with the present effort."""
         return self._enough == self.effort
 
-    def leave_behind(self, node: Node) -> None:
-        """Fill the log, and let the others take snapshots, until `node` should need one."""
+    def leave_behind(self, node: Node, *, once: bool = False) -> None:
+        """Fill the log, and let the others take snapshots, until `node` should need one.
+
+        With `once` the leader takes exactly one. That may leave too few entries for marks, so only the status can show
+        that the node has received it.
+        """
         session, effort = self._session, EFFORTS[self.effort]
         if self._never is not None:
             raise NoSnapshot(self._never)
         leader = session.leader(without=node)
-        last = progress_of(session.status(leader))
-        self._fill(effort.entries - EARLIER_ENTRIES - MARKED_ENTRIES)
-        marks = self._mark_entries(leader, node)
-        indexes = self._compact(leader, last)
-        self._compaction.request(session.others(node, leader))  # the node's return may cause an election
+        last, marks = progress_of(session.status(leader)), None
+        if once:
+            indexes = self._compact_once(leader, last)
+        else:
+            self._fill(effort.entries - EARLIER_ENTRIES - MARKED_ENTRIES)
+            marks = self._mark_entries(leader, node)
+            indexes = self._compact(leader, last)
+            self._compaction.request(session.others(node, leader))  # the node's return may cause an election
+        watch = NodeWatch(session, leader, asks=once)
         self._fill(LATER_ENTRIES)
-        for other in session.others(node) if effort.restarts else ():
+        if once:
+            session.require(not watch.took_snapshot(), f"{leader.name} took a second snapshot", snapshots="fewer")
+        for other in session.others(node) if effort.restarts and not once else ():
             session.restart(other, wait=True)
             session.leader(without=node)
         status = session.status(session.leader(without=node))
         passed = {index for index in (*indexes, status.base_index) if index and index < (progress_of(status) or 0)}
         shared = {session.status(other).base_index for other in session.others(node, leader)}
-        own = shared - indexes if self._compaction.has_hook else shared  # `node` may well choose the same on its own
-        self._gaps[node.name] = Gap(last, frozenset(passed - own), marks, is_compacted=bool(indexes))
+        was_requested = self._compaction.has_hook and not once
+        own = shared - indexes if was_requested else shared  # `node` may well choose the same on its own
+        missed = progress_of(status) if session.test.active.admin.is_emptied(node.name) else None
+        entries = missed or EARLIER_ENTRIES + MARKED_ENTRIES
+        self._gaps[node.name] = Gap(last, frozenset(passed - own), marks, entries, bool(indexes), is_once=once)
 
     def interrupt(self, node: Node) -> None:
         """Note that a crash, or a failed file operation, awaits the node."""
@@ -123,6 +140,17 @@ class Lagging:
             status = session.status(leader)
         return {progress_of(status), status.base_index}
 
+    def _compact_once(self, leader: Node, last: int | None) -> set[int | None]:
+        """Like `_compact`, but with one snapshot. The leader may take it by itself."""
+        session, watch = self._session, NodeWatch(self._session, leader)
+        self._fill(MARKED_ENTRIES)
+        if not watch.took_snapshot() and self._compaction.snapshot(leader) is None:
+            return set()
+        status = session.status(leader)
+        if status.base_index is not None and last is not None and status.base_index <= last:
+            raise Refused(f"{leader.name} still had the missed entries after one snapshot")
+        return {progress_of(status), status.base_index}
+
     def has_received(self, watch: NodeWatch) -> bool:
         """Return whether the node is known to have got a snapshot since `leave_behind`, or to have begun with that.
 
@@ -131,15 +159,18 @@ class Lagging:
         if (node := watch.node).name not in self._gaps:
             raise UsageError(f"received_snapshot: call leave_behind for {node.name} first")
         gap, base = self._gaps[node.name], self._session.status(node).base_index
-        appended = None if gap.marks is None else gap.marks.were_appended(written_by(node, gap.marks.by_kind))
+        marks, missed = gap.marks, gap.entries / MARKED_ENTRIES
+        appended = None if marks is None else marks.were_appended(written_by(node, marks.by_kind), missed)
         has_old_base = base is not None and gap.last_index is not None and base <= gap.last_index
         if appended or (has_old_base and not gap.is_interrupted):
+            if gap.is_once:
+                raise Refused(f"{node.name} needs more than one snapshot of the leader to fall behind its log")
             self._try_harder(node)
         if appended is None:  # in many systems, a node's own snapshot raises base_index just as well
             is_received = base in gap.snapshot_indexes
         else:
             is_received = gap.is_compacted and bool(watch.operations())
-        if is_received:
+        if is_received and not gap.is_once:
             self._enough = self.effort
         return is_received
 

@@ -26,6 +26,7 @@ MIN_WINDOW_BYTES, WINDOW_BYTES_PER_MARK = 8192, 4
 """Only marks that are close together count. Hundreds of later entries would repeat too many, but far apart."""
 FAMILIAR_FROM = 0.25
 """A node's log is understood if it repeats earlier bytes more than this share as often as the marked entries did."""
+MAX_COMPRESSION = 24
 PADDING = re.compile(rb"\0{16,}")
 
 
@@ -64,19 +65,25 @@ class LogMarks:
             for kind, marks in self.by_kind.items()
         )
 
-    def were_appended(self, written: Mapping[str, bytes]) -> bool | None:
-        """Return whether these bytes have the marked entries; None if they are not all known, or could hide them."""
+    def were_appended(self, written: Mapping[str, bytes], missed: float) -> bool | None:
+        """Return whether these bytes have the marked entries; None if they are not all known, or could hide them.
+
+        The node has missed this many times as many entries as are marked.
+        """
         share = self.share_in(written)
         log.info("share of the marks of the missed entries that the node has written: %s", share)
-        if share is None or (share < APPENDED_FROM and all(self._may_hide(kind, written) for kind in self.by_kind)):
+        if share is None:
+            return None
+        if share < APPENDED_FROM and all(self._may_hide(kind, written[kind], missed) for kind in self.by_kind):
             return None
         return share >= APPENDED_FROM
 
-    def _may_hide(self, kind: str, written: Mapping[str, bytes]) -> bool:
+    def _may_hide(self, kind: str, written: bytes, missed: float) -> bool:
         """Return whether a node began with many bytes that do not look like entries, such as a compressed batch."""
         (known, usual_share), length = self.usual[kind], self.lengths[kind]
-        first = _without_padding(written[kind])[: 2 * length]
-        return 4 * len(first) > length and _share_of(known, first) <= FAMILIAR_FROM * usual_share
+        data = _without_padding(written)
+        has_room = MAX_COMPRESSION * len(data) > missed * length
+        return has_room and _share_of(known, data[: 2 * length]) <= FAMILIAR_FROM * usual_share
 
 
 def written_by(node: Node, kinds: Iterable[str]) -> dict[str, bytes]:

@@ -1,7 +1,8 @@
 """Sees what a node does to its log and its snapshots: in its status, or on capsize's own disk."""
 
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from functools import partial
 from typing import Any
 
 from capsize.cluster.node import Node
@@ -12,6 +13,8 @@ SWITCHES = ("rename", "delete", "truncate")
 USUAL_SHARE = 1 / 3
 """An operation is usual if it has come at least this often for each sync of the log."""
 MIN_USUAL = 5
+IDLE_PERIODS, MAX_IDLE_S = 1.25, 15.0
+"""For how many periods of a suspected timer a node is watched while it is idle, and the longest such watch."""
 
 
 class NodeWatch:
@@ -103,6 +106,35 @@ class NodeWatch:
         if (before.term, before.leader, before.role) != (status.term, status.leader, status.role):
             left_out |= self._session.unrelated_operations
         return [name for name in counts - self._counts if name not in left_out]
+
+    def without_timers(self, operations: Sequence[str]) -> list[str]:
+        """Return those of the node's file operations that it does not repeat while it gets no commands.
+
+        The node has made each of them some times since the test began, which bounds the period of a timer, and so the
+        wait. If all of them come again, they must do so twice: the last commands may cause one further snapshot.
+        """
+        session, counts = self._session, self._count()
+        periods_s = {name: session.test.clock.now_ns() / 1e9 / max(1, counts[name] - 1) for name in operations}
+        unknown = [
+            name for name in operations if name not in session.is_snapshot_sign and periods_s[name] <= MAX_IDLE_S
+        ]
+
+        def recurred(times: int) -> set[str]:
+            now = self._count()
+            return {name for name in unknown if now[name] >= counts[name] + times}
+
+        def have_all(times: int) -> bool:
+            return len(recurred(times)) == len(unknown)
+
+        if unknown:
+            times, period_s = 1, max(periods_s[name] for name in unknown)
+            if session.until(partial(have_all, 1), IDLE_PERIODS * period_s, "an idle node"):
+                session.until(partial(have_all, times := 2), IDLE_PERIODS * period_s, "an idle node")
+            repeated = recurred(times)
+            session.is_snapshot_sign |= {name: True for name in unknown if name not in repeated}
+            session.is_snapshot_sign |= dict.fromkeys(recurred(2), False)
+            operations = [name for name in operations if name not in repeated]
+        return [name for name in operations if session.is_snapshot_sign.get(name) is not False]
 
 
 def log_kinds(counts: Mapping[str, int]) -> list[str]:

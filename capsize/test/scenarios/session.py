@@ -274,10 +274,13 @@ class Session(ClusterControl):
         """Push a node towards a snapshot until a condition holds, or for a few seconds. It may die meanwhile."""
         self.compaction.provoke(self.node(node), until)
 
-    def leave_behind(self, node: Nodes) -> None:
-        """While a node is away, fill and compact the log of the others, so that it will need a snapshot."""
+    def leave_behind(self, node: Nodes, *, once: bool = False) -> None:
+        """While a node is away, fill and compact the log of the others, so that it will need a snapshot.
+
+        With `once`, the leader takes exactly one snapshot.
+        """
         __tracebackhide__ = True
-        self._lagging.leave_behind(self.node(node))
+        self._lagging.leave_behind(self.node(node), once=once)
 
     def received_snapshot(self, watch: NodeWatch) -> bool:
         """Return whether the watched node has got a snapshot since `leave_behind`; False if nothing can show that.

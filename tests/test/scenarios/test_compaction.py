@@ -6,6 +6,7 @@ import pytest
 
 from capsize.cluster.system import NodeStatus
 from capsize.test.scenarios.compaction import Compaction
+from capsize.test.scenarios.node_watch import NodeWatch
 from capsize.test.scenarios.recording import NoSnapshot
 
 
@@ -36,7 +37,8 @@ def snapshot(*, timer_s=None, every=None, base_index=None, has_disk=True):
         return condition()
 
     session.until = until
-    return Compaction(session, fill).snapshot(MagicMock(**{"disk.counts": counts})), session
+    session.subject = MagicMock(**{"disk.counts": counts})
+    return Compaction(session, fill).snapshot(session.subject), session
 
 
 @pytest.mark.parametrize("timer_s", [None, 0.7, 2.0, 5.0])
@@ -51,6 +53,15 @@ def test_a_file_that_follows_the_commands_is_a_snapshot(timer_s):
     operations, session = snapshot(timer_s=timer_s, every=300)
     assert "rename snapshot" in operations
     session.lacks.assert_not_called()
+
+
+@pytest.mark.parametrize("timer_s", [0.7, 2.0])
+def test_a_file_that_a_timer_replaces_has_no_crash_point(timer_s):
+    _, session = snapshot(timer_s=timer_s, every=300)
+    session.is_snapshot_sign = {}  # as if the status had shown the snapshot
+    watch = NodeWatch(session, session.subject)
+    assert watch.without_timers(["rename statistics", "rename snapshot"]) == ["rename snapshot"]
+    assert watch.without_timers(["rename statistics"]) == []
 
 
 def test_a_scenario_is_played_if_no_snapshot_would_show():

@@ -2,6 +2,9 @@
 
 from unittest.mock import MagicMock
 
+import pytest
+
+from capsize.errors import Refused
 from capsize.test.scenarios.builtin.crashes import crash_in_own_snapshot
 from capsize.test.scenarios.session import Session
 
@@ -20,9 +23,10 @@ def test_the_shares_together_have_each_point_once():
     assert sorted(first + second) == sorted(session_with((0, 1)).each_point(OPERATIONS))
 
 
-def test_a_share_without_points_is_not_missed():
+def test_a_share_without_points_is_skipped():
     session = session_with((1, 2))
-    session.snapshot.return_value = ["write state"]
-    crash_in_own_snapshot(session)
+    session.watch().without_timers.return_value = ["write state"]
+    with pytest.raises(Refused, match="other tests have all"):
+        crash_in_own_snapshot(session)
     session.arm.assert_not_called()
     assert all(call.args[0] for call in session.require.call_args_list)

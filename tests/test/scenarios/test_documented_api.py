@@ -16,7 +16,8 @@ FOLDER = ROOT / "capsize" / "test" / "scenarios"
 FILES = [file for name in ("builtin", "generated") for file in sorted((FOLDER / name).glob("[!_]*.py"))]
 PAGE = (ROOT / "docs" / "reference" / "session.md").read_text(encoding="utf-8")
 DOCUMENTED = {name for code in re.findall(r"`(.+?)`", PAGE) for name in re.findall(r"\w+", code)}
-IMPORTABLE = {*testing.__all__, "Node", "NodeStatus", "Refused", "NodeWatch", *filter(str.isupper, vars(expectations))}
+IMPORTABLE = {*testing.__all__, "Node", "NodeStatus", "Refused", "NodeWatch", "FULL_FAULT"}
+IMPORTABLE |= {*filter(str.isupper, vars(expectations))}
 OF_PARTS = ("capsize.test.scenarios.builtin", "capsize.test.scenarios.generated", "capsize.nemesis.parts")
 
 

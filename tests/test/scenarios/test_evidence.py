@@ -71,7 +71,7 @@ def returned(monkeypatch):
 
     def has_received(*, appended, base_index=None, new=APPENDS, is_compacted=True):
         marks = None if appended is None else MagicMock(**{"were_appended.return_value": appended})
-        judge._gaps["n2"] = Gap(10, frozenset({60}), marks, is_compacted)
+        judge._gaps["n2"] = Gap(10, frozenset({60}), marks, 48, is_compacted)
         judge._session.status.return_value = NodeStatus("n2", base_index=base_index)
         return judge.has_received(watched(new))
 
@@ -116,7 +116,7 @@ def test_a_leader_that_has_sent_a_snapshot_gets_no_advice_to_keep_fewer_entries(
 def test_an_old_base_index_says_nothing_about_a_node_whose_catching_up_was_interrupted(monkeypatch):
     monkeypatch.setattr(lagging, "written_by", lambda node, kinds: {})
     judge, watch = Lagging(MagicMock(has_hidden_snapshots=False), MagicMock(), MagicMock()), watched({"create a": 1})
-    judge._gaps["n2"] = Gap(10, frozenset({60}), MagicMock(**{"were_appended.return_value": False}))
+    judge._gaps["n2"] = Gap(10, frozenset({60}), MagicMock(**{"were_appended.return_value": False}), 48)
     judge._session.status.return_value = NodeStatus("n2", base_index=10)
     judge.interrupt(watch.node)
     assert judge.has_received(watch)

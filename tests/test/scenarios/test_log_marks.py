@@ -50,13 +50,13 @@ def marks_of(encode):
 
 @pytest.mark.parametrize("encode", [lines, chained, pages])
 def test_a_node_that_appends_the_entries_in_one_batch_has_their_marks(encode):
-    assert marks_of(encode).were_appended({"log": encode(3, range(70, 140))}) is True
+    assert marks_of(encode).were_appended({"log": encode(3, range(70, 140))}, 6) is True
 
 
 @pytest.mark.parametrize("encode", [lines, chained, pages])
 def test_a_snapshot_inside_the_log_and_later_entries_are_not_the_missed_entries(encode):
     state = json.dumps({2_000_000 + index % 4: 600_000_000 + 3 * index for index in MARKED}).encode()
-    assert marks_of(encode).were_appended({"log": state + encode(4, LATER)}) is False
+    assert marks_of(encode).were_appended({"log": state + encode(4, LATER)}, 6) is False
 
 
 @pytest.mark.parametrize("level", [1, 9])
@@ -65,8 +65,14 @@ def test_a_compressed_batch_may_hold_the_missed_entries(level):
         return zlib.compress(lines(node, indexes), level if len(indexes) > 1 else 0)
 
     marks = marks_of(compressed)
-    assert marks.were_appended({"log": compressed(3, range(80, 130))}) is None
-    assert marks.were_appended({"log": compressed(3, range(130, 132))}) is False, "it is too short for that"
+    assert marks.were_appended({"log": compressed(3, range(80, 130))}, 6) is None
+    assert marks.were_appended({"log": compressed(3, range(130, 132))}, 6) is False, "it is too short for that"
+
+
+def test_the_first_records_of_an_empty_node_are_too_few_to_hold_a_whole_log():
+    marks = marks_of(lines)
+    first = {"log": os.urandom(marks.lengths["log"] // 2)}
+    assert (marks.were_appended(first, 6), marks.were_appended(first, 15)) == (None, False)
 
 
 def test_encrypted_logs_have_no_marks():
@@ -74,18 +80,18 @@ def test_encrypted_logs_have_no_marks():
 
 
 def test_a_log_that_was_too_long_to_record_shows_nothing():
-    assert marks_of(lines).were_appended({}) is None
+    assert marks_of(lines).were_appended({}, 6) is None
 
 
 def test_some_of_the_entries_rule_a_snapshot_out():
-    assert marks_of(lines).were_appended({"log": lines(3, MARKED[:3])}) is True
+    assert marks_of(lines).were_appended({"log": lines(3, MARKED[:3])}, 6) is True
 
 
 def test_many_later_entries_that_repeat_parts_of_the_missed_ones_are_not_those():
     marks = marks_of(lines)
     repeats = lines(3, LATER) + b"".join(os.urandom(500) + mark for mark in marks.by_kind["log"])
-    assert marks.were_appended({"log": repeats}) is False
-    assert marks.were_appended({"log": lines(3, MARKED) + repeats}) is True
+    assert marks.were_appended({"log": repeats}, 6) is False
+    assert marks.were_appended({"log": lines(3, MARKED) + repeats}, 6) is True
 
 
 def test_padding_between_the_entries_does_not_hide_them():
@@ -98,5 +104,5 @@ def test_a_nodes_own_bytes_between_the_entries_do_not_hide_them():
         return b"".join(lines(node, [index]) + os.urandom(16384) for index in indexes)
 
     marks = marks_of(with_own_pages)
-    assert marks.were_appended({"log": with_own_pages(3, range(110, 130))}) is True
-    assert marks.were_appended({"log": with_own_pages(3, LATER)}) is False
+    assert marks.were_appended({"log": with_own_pages(3, range(110, 130))}, 6) is True
+    assert marks.were_appended({"log": with_own_pages(3, LATER)}, 6) is False

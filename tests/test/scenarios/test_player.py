@@ -99,7 +99,7 @@ def test_a_second_try_with_a_weaker_fault_does_not_pass(tmp_path):
     """
     (result,) = results_of(play(tmp_path, World(3), body)[0].verdict)
     assert result.outcome == "without-evidence"
-    assert "half the delay" in describe_lack(result.lacks)
+    assert "a weaker fault" in describe_lack(result.lacks)
 
 
 def test_a_named_scenario_that_is_not_reached_in_two_tries_leaves_no_verdict(tmp_path):

@@ -38,6 +38,7 @@ FUNCTIONS: Mapping[str, Callable[[Session], object]] = {
     "lost-tail:snapshot": tails.snapshot_within_tail,
     "lost-tail:figure-8": tails.figure_8,
     "broken-transfer": snapshots.broken_transfer,
+    "snapshot-race": snapshots.racing_snapshots,
     "snapshot-crash": crashes.crash_in_own_snapshot,
     "large-snapshot": snapshots.large_snapshot,
     "restart:alone": restarts.start_without_leader,

@@ -1,5 +1,6 @@
 """The scenario that kills a node between two file operations of its own snapshot."""
 
+from capsize.errors import Refused
 from capsize.test.scenarios.session import Session
 
 LATE_S = 2.0
@@ -15,7 +16,7 @@ def crash_in_own_snapshot(session: Session) -> None:
     session.objects(1).fill()
     session.snapshot(node)  # a node's first snapshot creates files, which later ones overwrite
     session.fill_log(4)
-    operations = session.snapshot(node)
+    operations = session.watch(node).without_timers(session.snapshot(node))
     changes = [each for each in operations if not each.startswith("sync")]
     session.require(changes, f"the snapshot of {node.name} showed no file operation of its own")
     has_crashed = has_points = False
@@ -32,4 +33,6 @@ def crash_in_own_snapshot(session: Session) -> None:
             session.reached(node, f"crashed {point}")
         session.caught_up(node)
         session.examine(node, objects)
-    session.require(has_crashed or not has_points, f"{node.name} reached no file operation of a snapshot again")
+    if not has_points:
+        raise Refused("the snapshot has so few crash points that other tests have all of them")
+    session.require(has_crashed, f"{node.name} reached no file operation of a snapshot again")

@@ -23,7 +23,8 @@ def failed_write(session: Session) -> None:
         sent = objects.submit()
         session.require(failure.wait(FAILURE_S), f"{node.name} did not come {point}")
         session.until(lambda: all(each.done() for each in sent), ANSWER_S)
-        session.reached(node, f"had one failed {point.removeprefix('before ')}, and was asked without a restart")
+        then = "was asked without a restart" if node.process().alive else "exited"
+        session.reached(node, f"had one failed {point.removeprefix('before ')}, and {then}")
         ask_before_restart(session, node, objects)
     session.caught_up(node)
     session.examine(node, objects)

@@ -7,6 +7,7 @@ from typing import Any
 
 from capsize.cluster.node import Node
 from capsize.errors import Refused
+from capsize.history.cluster.scenarios import FULL_FAULT
 from capsize.test.scenarios.objects import Objects
 from capsize.test.scenarios.session import Session
 
@@ -63,8 +64,11 @@ def deaf_leader(session: Session) -> None:
     old = session.subject_leader()
     session.start_clients(old, 4)
     with session.cut(old, shape="deaf"):
+        watches = [session.watch(each) for each in session.others(old)]
         answers = objects[:4].submit(old)
         session.sleep(REPLICATION_S)
+        has_sent = session.until(lambda: [each for each in watches if each.appended() is not False], REPLICATION_S)
+        (has_sent or watches)[0].require_appended(f"{old.name} sent no entry while it heard no replies")
         with session.cut(old):
             new = session.leader(without=old)
             session.reached(old, f"heard no replies while its clients waited, and was replaced by {new.name}")
@@ -122,10 +126,20 @@ def transferring_leader(session: Session) -> None:
             transfer = session.beside(partial(_hand_over, session, old, heir))
             new = session.leader(within_s=election_s, without=old)  # too soon for a timeout: `old` sends heartbeats
             session.require(each.add(new), f"no command succeeded under {new.name}")
-            session.until(session.beside(partial(each.query, old)).done, REPLICATION_S)
-        session.reached(old, f"had handed over to {new.name}, and was asked before it heard of that election")
+            query = session.beside(partial(each.query, old))
+            is_unaware = session.tries == 1 or _is_in_earlier_term(session, old, new)
+            session.until(query.done, REPLICATION_S)
+        if not is_unaware:
+            session.lacks(FULL_FAULT)
+        when = "before it heard of that election" if is_unaware else "while its messages were late"
+        session.reached(old, f"had handed over to {new.name}, and was asked {when}")
         session.until(transfer.done)
     objects.examine()
+
+
+def _is_in_earlier_term(session: Session, old: Node, new: Node) -> bool:
+    own, other = session.status(old), session.status(new)
+    return own.term is not None and other.term is not None and not own.term_lags and own.term < other.term
 
 
 def _hand_over(session: Session, old: Node, heir: Node) -> None:

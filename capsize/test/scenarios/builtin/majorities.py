@@ -4,6 +4,7 @@ import contextlib
 from collections.abc import Generator
 
 from capsize.cluster.node import Node
+from capsize.history.cluster.scenarios import FULL_FAULT
 from capsize.test.scenarios.builtin.leaders import REPLICATION_S
 from capsize.test.scenarios.session import Session
 
@@ -38,8 +39,8 @@ def half_of_the_voters(session: Session) -> None:
         session.reached(old, event, saw={each.name: {"last_index": end} for each in half[1:]})
         new = session.until(lambda: [each for each in rest if session.status(each).role == "leader"], 3 * election_s)
         if new:
-            objects[2:].change(new[0])
-            objects.query(new[0])
+            objects[2:].change(leader := session.leader(without=half))
+            objects.query(leader)
     session.caught_up()
     objects.examine()
 
@@ -57,7 +58,10 @@ def stale_acknowledgements(session: Session) -> None:
     earlier, later = [leader, *others[:size]], [leader, *others[size : 2 * size]]
     session.start_clients(leader, tail := session.up_to(12, 16))
     before = session.status(leader).last_index
-    follower, is_late = earlier[1], session.tries == 1 and session.can("one-way") and session.can("transfer-leader")
+    follower, may_be_late = earlier[1], session.can("one-way") and session.can("transfer-leader")
+    is_late = may_be_late and session.tries == 1
+    if may_be_late and not is_late:
+        session.lacks(FULL_FAULT)
     with contextlib.ExitStack() as held:
         with session.cut(earlier):
             session.objects(tail).submit(leader)

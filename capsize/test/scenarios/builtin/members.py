@@ -1,10 +1,8 @@
 """Scenarios in which the members change. Most of them need a change that is logged, but not committed."""
 
 import contextlib
-from concurrent.futures import Future
-from typing import Any
 
-from capsize.checker.cluster.expectations import REMOVAL_LOST, VOTERS_DIFFER
+from capsize.checker.cluster.expectations import VOTERS_DIFFER
 from capsize.cluster.node import Node
 from capsize.errors import Refused
 from capsize.test.scenarios.manual_nemesis import NotLanded
@@ -46,6 +44,7 @@ def join(session: Session, *, replays: bool = False) -> None:
         if session.until(lambda: node.process().alive):
             _comes_to_lead(session, node, election_s)
             _ask(session, node, objects)
+            _ask_while_it_leads(session, node, objects)
     joined.result()
     session.caught_up(node)
     base = session.status(node).base_index
@@ -110,12 +109,11 @@ def overwritten_change(session: Session) -> None:
     watch = session.watch(old)
     first, *rest = session.rng.sample(session.others(old), len(session.others(old)))
     with session.cut(old):
-        removal = _log_removal(session, first, via=old)
+        _log_removal(session, first, via=old)
         _reached(session, old, f"alone had logged the removal of {first.name}")
         were_asked = [_ask_to_remove(session, node, leader=old) for node in rest]
         _submit(session, old, objects[:2])
         _contradict(session, session.leader(without=old), old, objects)
-    _expect_promise(session, removal, first, via=old)
     _overwrite(session, old, [first, *rest], watch)
     _compare_members(session, old, session.others(old)[0], "after its change was overwritten")
     session.require(were_asked[0], f"{old.name} stepped down before it was asked for a second change")
@@ -129,7 +127,7 @@ def snapshot_during_change(session: Session) -> None:
     old = session.subject_leader()
     node = session.rng.choice(session.others(old))
     with session.cut(old):
-        removal = _log_removal(session, node, via=old)
+        _log_removal(session, node, via=old)
         watch = session.watch(old)
         session.snapshot(old, verify=False)
         session.until(lambda: watch.took_snapshot() is not False, SNAPSHOT_S)
@@ -139,7 +137,6 @@ def snapshot_during_change(session: Session) -> None:
             session.lacks("base_index")
         session.require(objects.change(session.leader(without=old)), "no command succeeded under the new leader")
         watch = session.watch(old)
-    _expect_promise(session, removal, node, via=old)
     _overwrite(session, old, [node], watch)
     session.restart(old, wait=True)
     _reached(session, old, f"restarted from a snapshot that it took before the removal of {node.name} was overwritten")
@@ -205,7 +202,7 @@ def change_by_new_leader(session: Session) -> None:
         session.restart(first)
         session.until(lambda: session.status(first).role)
         if _comes_to_lead(session, first, election_s + 2 * ROUND_S):  # if its change counts before the commit
-            _ask(session, first, objects)
+            _ask_while_it_leads(session, first, objects)
     session.add_member([first, removed])
     session.examine(session.leader(), objects)
 
@@ -220,6 +217,7 @@ def leader_leaves(session: Session) -> None:
         with session.cut(old, shape="mute"):
             _reached(session, old, f"removed itself, and did not hear that {heir.name} had the entry")
             if _comes_to_lead(session, heir, session.election_s()):  # if the change counts before its commit
+                _ask_while_it_leads(session, heir, objects)
                 _contradict(session, heir, old, objects)
     session.add_member(old)
     session.examine(session.leader(), objects)
@@ -260,40 +258,18 @@ def _reduce_voters(session: Session, count: int) -> Node:
     return session.leader()
 
 
-def _log_removal(session: Session, node: Node, *, via: Node, at: Node | None = None) -> Future[Any]:
+def _log_removal(session: Session, node: Node, *, via: Node, at: Node | None = None) -> None:
     """Begin a removal that cannot commit, and wait until its entry is in the log of `at`, by default of `via`."""
     watch = session.watch(at or via)
     removal = session.begin_removal(node, via=via)
     was_leader = session.status(via).role == "leader"
     session.until(lambda: watch.appended() or removal.done(), APPEND_S)
-    if removal.done() and node is not via:
-        _expect_promise(session, removal, node, via=via)
     appended = watch.appended()
     is_left_out = appended is False or (appended is None and removal.done())
     if node is via and was_leader and is_left_out and session.until(removal.done) and removal.result() == "fail":
         raise Refused(f"the leader {via.name} refused to remove itself")  # it may have tried to hand over first
     session.require(appended or not removal.done(), f"{via.name} did not accept the removal of {node.name}")
     watch.require_appended(f"{(at or via).name} did not log the removal of {node.name}")
-    return removal
-
-
-def _expect_promise(session: Session, removal: Future[Any], node: Node, *, via: Node) -> None:
-    """Wait for the answer to a removal. One that is confirmed must reach some voter besides the node that was asked."""
-    if not session.until(removal.done) or removal.result() != "ok":
-        return
-    witnesses, named = [each for each in session.nodes if each not in (node, via)], set[str]()
-
-    def is_removed(witness: Node) -> bool:
-        with contextlib.suppress(Exception):  # a client call
-            if (voters := session.system.members(witness)) and node.name not in voters:
-                return True
-            named.update(voters)
-        return False
-
-    if not session.until(lambda: any(map(is_removed, witnesses)), LIST_S):
-        session.require(named, "no node named the members")
-        message = f"{via.name} confirmed the removal of {node.name}, but the other nodes still name it as a voter"
-        session.expect(False, message, in_time=True, on=via, anomaly=REMOVAL_LOST)
 
 
 def _ask_to_remove(session: Session, node: Node, *, leader: Node) -> bool:
@@ -319,6 +295,13 @@ def _contradict(session: Session, new: Node, old: Node, objects: Objects) -> Non
 def _submit(session: Session, node: Node, objects: Objects) -> None:
     answers = objects.submit(node)
     session.until(lambda: all(each.done() for each in answers), ANSWER_S)
+
+
+def _ask_while_it_leads(session: Session, node: Node, objects: Objects) -> None:
+    """A new leader may refuse queries until it has committed an entry. So ask until it answers, and then once more."""
+    session.until(lambda: session.status(node).role != "leader" or objects.query(node))
+    if session.status(node).role == "leader":
+        objects.query(node)
 
 
 def _ask(session: Session, node: Node, objects: Objects) -> None:

@@ -33,13 +33,12 @@ def restart(session: Session) -> None:
     """A node replays the last changes from its log: as a follower, and again after it has led."""
     objects = session.objects().fill()
     node = session.follower()
-    is_replayed = _replay_changes(session, node, objects)
-    session.require(
-        is_replayed, f"a snapshot had replaced the log of {node.name}; let it take fewer", snapshots="fewer"
-    )
+    reason = f"a snapshot had replaced the log of {node.name}; let it take fewer"
+    session.require(_replay_changes(session, node, objects), reason, snapshots="fewer")
     session.lead(node)
     objects.query(node)
-    _replay_changes(session, node, objects)
+    is_replayed = any(_replay_changes(session, node, objects) for _ in range(2))  # after one snapshot, none is due
+    session.require(is_replayed, reason, snapshots="fewer")
     session.examine(node, objects)
 
 
@@ -226,5 +225,6 @@ def failing_disk(session: Session) -> None:
             session.until(answers.done, WRITES_S)
         if not session.can("dead-disk"):  # healing dead-disk has already restarted the nodes
             session.restart(majority)
-        session.reached(leader, "restarted after its writes had failed")
+        state = "dead" if session.can("dead-disk") else "full"
+        session.reached(leader, f"got commands while its disk was {state}, and restarted")
         objects.examine(session.leader(without=rest))

@@ -2,6 +2,7 @@
 
 import contextlib
 
+from capsize.cluster.node import Node
 from capsize.test.scenarios.session import Session
 
 DELAY_S = 0.2
@@ -13,6 +14,12 @@ The times vary so that one of the breaks happens while the snapshot is in transi
 LARGE_VALUES = (104, 120)
 """Each has 50 KB, so the snapshot exceeds the 4 MB that gRPC and others allow for a message."""
 BATCH = 8
+HELD_S = 60.0
+"""Longer than the others need to leave a node behind. The scenario ends the hold itself."""
+SAVE_S = 0.3
+"""How long a server may go on with its snapshot after its status has shown it, or after a hold."""
+INSTALL_ELECTIONS = 3
+"""How long a node gets to install a snapshot beside its own. Many servers do one after the other."""
 
 
 def large_snapshot(session: Session) -> None:
@@ -32,6 +39,50 @@ def large_snapshot(session: Session) -> None:
     if session.received_snapshot(watch):
         session.reached(node, f"installed a snapshot with {written} values of 50 KB", is_late=True)
     session.examine(node, objects)
+
+
+def racing_snapshots(session: Session) -> None:
+    """A follower is sent a snapshot while its disk holds an older one of its own. That one ends last; then it restarts.
+
+    Only a write or an fsync is held: a new name would lock the whole folder, and keep the other snapshot out.
+    """
+    objects, election_s = session.objects(4).fill(), session.election_s()
+    node = session.follower()
+    watch = session.watch(node)
+    session.snapshot(node)
+    session.sleep(SAVE_S)
+    operations = watch.without_timers(watch.snapshot_operations())
+    files = [name.removeprefix("write ") for name in operations if name.startswith("write ")]
+    session.require(files, f"the snapshot of {node.name} showed no write of its own")
+    points = [f"before {'sync' if f'sync {file}' in operations else 'write'} {file}" for file in files]
+    objects.add()
+    session.caught_up(node)
+    with session.hold(node, points, HELD_S) as is_held:
+        session.provoke_snapshot(node, until=is_held)
+        session.require(session.until(is_held, SAVE_S), f"{node.name} took no further snapshot", snapshots="more")
+        with session.cut(node):
+            last = _progress(session, session.leader(without=node))
+            objects.change()
+            session.leave_behind(node)
+            watch = session.watch(node, status=False)
+        if last is None:
+            session.lacks("applied_index")
+        within_s = INSTALL_ELECTIONS * election_s
+        has_overtaken = session.until(lambda: last is not None and (_progress(session, node) or 0) > last, within_s)
+        session.sleep(SAVE_S)
+    session.caught_up(node)
+    session.sleep(SAVE_S)
+    event = "installed a snapshot" if session.received_snapshot(watch) else "caught up"
+    when = "while it still saved" if has_overtaken else f"but not in the {within_s:.1f} s in which it still saved"
+    session.reached(node, f"{event}, {when} an older snapshot of its own")
+    session.restart(node)
+    session.caught_up(node)
+    session.examine(node, objects)
+
+
+def _progress(session: Session, node: Node) -> int | None:
+    status = session.status(node)
+    return status.applied_index or status.commit_index
 
 
 def broken_transfer(session: Session) -> None:

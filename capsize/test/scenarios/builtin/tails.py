@@ -125,6 +125,7 @@ def _elected_again(session: Session, node: Node, term: int | None, without: list
     session.require(await_deposition(session, node, term), f"{node.name} did not notice that it had been replaced")
     winner = session.elected(node, without=without)
     status = session.status(winner)
+    session.require(status.role == "leader", f"{winner.name} lost its leadership at once")
     if term is None or status.term is None or status.term_lags:
         session.lacks("term")
         return winner, None

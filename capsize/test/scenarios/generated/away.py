@@ -29,12 +29,11 @@ STATE_SYNC_S = 0.3
 
 
 def prepare_tail(stage: Stage) -> None:
-    """Choose the objects for the last commands of a leader, and start their clients."""
+    """Choose the objects for the last commands of a leader."""
     session = stage.session
     draw = session.up_to if stage.parts.size == "hundreds" else session.rng.randint  # a short tail is as hard
     count = len(stage.objects) if stage.is_tail_longer else draw(*TAIL[stage.parts.size])
     stage.tail = stage.objects[:count] if count <= len(stage.objects) else session.objects(count)
-    session.start_clients(stage.node, count)
 
 
 def _send_tail(stage: Stage) -> None:
@@ -54,12 +53,11 @@ def _with_appended_tail(stage: Stage) -> Generator[None]:
         watch.require_appended(f"{node.name} appended nothing while it was away")
 
 
-def _require_accepted(stage: Stage) -> None:
+def _note_refusal(stage: Stage) -> None:
     """A leader that wakes up may see its successor first, and refuse all commands. It then has no tail."""
     if stage.commands:
         stage.session.until(lambda: all(each.done() for each in stage.commands), APPEND_S)
-        accepted = [each for each in stage.commands if not each.done() or each.result().outcome != "fail"]
-        stage.session.require(accepted, f"{stage.node.name} refused the commands that had waited for it")
+        stage.has_refused = all(each.done() and each.result().outcome == "fail" for each in stage.commands)
 
 
 @contextlib.contextmanager
@@ -120,7 +118,7 @@ def paused(stage: Stage) -> Generator[None]:
     with stage.session.nemesis("pause-process", on=stage.node):
         _send_tail(stage)
         yield
-    _require_accepted(stage)
+    _note_refusal(stage)
 
 
 @contextlib.contextmanager
@@ -137,7 +135,7 @@ def stuck_disk(stage: Stage) -> Generator[None]:
         if stage.was_leader and not session.until(has_successor, 2 * election_s):
             muted.enter_context(session.cut(node, shape="mute"))
         yield
-    _require_accepted(stage)
+    _note_refusal(stage)
 
 
 @contextlib.contextmanager

@@ -11,7 +11,7 @@ HUNDREDS = 200
 def _send(stage: Stage, change: Callable[[], int]) -> None:
     """Send as many commands as the size says, and require that some succeed. The objects get the last ones."""
     if stage.parts.size == "hundreds":
-        stage.session.fill_log(HUNDREDS // stage.session.tries)  # a snapshot may have spoiled the first try
+        stage.session.fill_log(int(stage.session.eased(HUNDREDS)))  # a snapshot may have spoiled the first try
     stage.session.require(change(), f"no command succeeded while {stage.node.name} was away")
 
 
@@ -31,8 +31,10 @@ def election(stage: Stage) -> None:
     else:
         session.restart(old, wait=True)
     new = stage.leader()
-    if new is old and (term is None or session.status(new).term is None):
+    if new is old and (term is None or (status := session.status(new)).term is None or status.term_lags):
         session.lacks("term")
+    elif new is old and session.status(new).term == term:
+        raise Refused(f"{old.name} resumed its term after its restart, so there was no election")
     if session.rng.random() < 2 / 3:  # otherwise the last entry is the first one of its term
         session.require(stage.changed.change(new), f"no command succeeded after the election of {new.name}")
 
@@ -41,7 +43,7 @@ def snapshot(stage: Stage) -> None:
     """Objects and parts of objects are removed, too: a snapshot must replace the node's state, and not add to it."""
     commands(stage)
     stage.changed.remove()
-    stage.session.leave_behind(stage.node)
+    stage.session.leave_behind(stage.node, once=stage.parts.has_one_snapshot)
 
 
 def members(stage: Stage) -> None:

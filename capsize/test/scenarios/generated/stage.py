@@ -29,6 +29,8 @@ class Stage:
     """The objects of the commands that waited at the node when it went away as the leader."""
     commands: list[Future[Any]] = field(default_factory=list[Future[Any]])
     """The answers to these commands."""
+    has_refused: bool = False
+    """Whether the node woke up, and refused all of them."""
     queries: list[Future[Any]] = field(default_factory=list[Future[Any]])
     """The requests that the node got after the changes, and before its return."""
 

@@ -23,8 +23,12 @@ from capsize.test.scenarios.session import Session
 VARIED_OBJECTS, LEADERS_OBJECTS, OBJECTS = 12, 6, 4
 ASKED, ASK_S = 6, 0.15
 """How many objects the node is asked about while it is away, and how long capsize waits before it lets it return."""
+CUT_OFF_ASK_S = 0.5
+"""The same for a node that could answer from its old state. After its return, it would give the right answer."""
 NEW_OBJECTS, NEW_OBJECT_S = 32, 0.03
 """They are created one after the other, so that most begin while the node is behind."""
+WAKE_UPS = 3
+"""How often a leader wakes up, unless it accepts a command. That is a race with the messages of its successor."""
 POINT_S = 4.0
 """How long a node may take from its return to a file operation."""
 AFTER_FAILURE_S = 0.5
@@ -36,7 +40,9 @@ def play(parts: Combination, session: Session) -> None:
     if parts.then == "votes" and (voters := len(session.voters())) % 2 == 0:
         raise Refused(f"with {voters} voters, no node alone holds the last writes of a majority; use an odd number")
     if parts.back == "plain":
-        _play_round(session, parts, None)
+        for _ in range(WAKE_UPS):
+            if not _play_round(session, parts, None).has_refused:
+                break
         return
     if _note_of(parts) not in session.notes:
         _play_round(session, parts, None)
@@ -53,7 +59,9 @@ def play(parts: Combination, session: Session) -> None:
         except NotLanded as reason:  # not every return takes the same steps
             reasons.append(reason)
             session.nemesis.heal()
-    if reasons and None not in reasons:
+    if not reasons:
+        raise Refused("the return has so few crash points that other tests have all of them")
+    if None not in reasons:
         raise next(filter(None, reasons))
 
 
@@ -62,13 +70,14 @@ def _note_of(parts: Combination) -> str:
     return f"return after {parts.meanwhile if parts.meanwhile == 'snapshot' else parts[:3]}"
 
 
-def _play_round(session: Session, parts: Combination, point: str | None) -> None:
+def _play_round(session: Session, parts: Combination, point: str | None) -> Stage:
     with contextlib.ExitStack() as unfinished:
-        _play_parts(session, parts, point, unfinished)
+        stage = _play_parts(session, parts, point, unfinished)
         unfinished.pop_all()
+    return stage
 
 
-def _play_parts(session: Session, parts: Combination, point: str | None, unfinished: contextlib.ExitStack) -> None:
+def _play_parts(session: Session, parts: Combination, point: str | None, unfinished: contextlib.ExitStack) -> Stage:
     """`unfinished` takes what is to be done if the round ends before its objects are read."""
     if parts.away in ("late", "slow-sync", "stuck-disk"):
         session.election_s()  # this may need an election, which must not come later
@@ -77,18 +86,24 @@ def _play_parts(session: Session, parts: Combination, point: str | None, unfinis
     if parts.snapshots is False and session.tries > 1:  # so that none is due soon
         session.snapshot(session.voters(), verify=False)
     node = WHO[parts.who](session)
+    if parts.has_one_snapshot:  # so that the commands cause none of their own
+        session.snapshot(session.leader())
+        session.snapshot(session.followers(), verify=False)
+        session.caught_up()
     stage = Stage(session, parts, node, objects, was_leader=session.leader() is node)
     if stage.was_leader and (parts.meanwhile, parts.size) == ("commands", "few") and parts.away not in STAYS_IN_STEP:
         stage.is_tail_longer = session.rng.choice((False, True))
     if stage.was_leader and parts.away not in ("removed", "slow-sync", "slow-apply"):
         prepare_tail(stage)
+    if parts.away != "killed":  # a program that starts while the node is away may send its query only after the return
+        session.start_clients(node, len(stage.tail or ()) + min(ASKED, len(stage.changed)))
     voters, watch = session.voters(), session.watch(node)
     with contextlib.ExitStack() as returning:
         with AWAY[parts.away](stage):
             MEANWHILE[parts.meanwhile](stage)
             if parts.then != "votes" or session.rng.choice((False, True)):  # queries may add to the node's log
                 _ask(stage)
-            before_return = session.watch(node, status=False)
+            before_return, while_away = session.watch(node, status=False), watch.operations()
             armed = point and returning.enter_context(session.arm(node, point, fail=parts.back != "crash"))
         session.reached(node, _absence(stage), tail=len(stage.commands), changed=len(stage.changed))
         if armed:
@@ -107,12 +122,14 @@ def _play_parts(session: Session, parts: Combination, point: str | None, unfinis
         session.reached(node, "was cut off as the leader, and came back to other entries than its last ones")
     if point is None:  # for a snapshot, only those that ordinary commands do not show; it may be inside the log, though
         rare = before_return.operations(rare=True) if parts.meanwhile == "snapshot" else {}
-        session.notes[_note_of(parts)] = list(rare or before_return.operations())
+        own = [name for name in rare if name not in while_away]  # a timer goes on while its node is away
+        session.notes[_note_of(parts)] = own or [name for name in before_return.operations() if name not in rare]
     session.add_member(
         [each for each in voters if each not in session.voters()] if parts.meanwhile == "members" else ()
     )
     session.add_member(stage.leaving or ())
     THEN[parts.then](stage)
+    return stage
 
 
 def _ask(stage: Stage) -> None:
@@ -125,7 +142,8 @@ def _ask(stage: Stage) -> None:
         for each in session.objects(NEW_OBJECTS):
             stage.queries.append(session.beside(partial(_use_at_once, stage, each)))
             session.sleep(NEW_OBJECT_S)
-    session.until(lambda: all(each.done() for each in stage.queries), ASK_S)
+    within_s = CUT_OFF_ASK_S if stage.parts.away in CUT_OFF else ASK_S
+    session.until(lambda: all(each.done() for each in stage.queries), within_s)
 
 
 def _use_at_once(stage: Stage, new: Objects) -> None:
@@ -138,7 +156,8 @@ def _use_at_once(stage: Stage, new: Objects) -> None:
 def _absence(stage: Stage) -> str:
     """Return the event of a node that has returned, such as "was cut off as the leader during commands"."""
     away, meanwhile = PARTS["away"][stage.parts.away].says, PARTS["meanwhile"][stage.parts.meanwhile].says
-    return f"{away}{' as the leader' if stage.was_leader else ''} during {meanwhile}"
+    event = f"{away}{' as the leader' if stage.was_leader else ''} during {meanwhile}"
+    return f"{event}, and refused the commands that had waited for it" if stage.has_refused else event
 
 
 def _record_fault(stage: Stage, before_return: NodeWatch, point: str) -> None:
