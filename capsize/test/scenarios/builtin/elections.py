@@ -146,6 +146,7 @@ def _ask_again(session: Session, node: Node, crash: str) -> None:
             session.await_start(rival)
             behind_s = 2 * election_s * (winner.term - rival_term)
             session.until(partial(_has_entered, session, rival, winner.term - 1), behind_s)
+            session.sleep(APPEND_S)  # until that term is on its disk
             rivals_down = session.nemesis.strike("kill", on=away)
         started = session.beside(partial(session.nemesis.heal, rivals_down))
         session.sleep(HEAD_START_SHARE * election_s)
