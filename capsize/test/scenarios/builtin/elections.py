@@ -156,7 +156,7 @@ def _ask_again(session: Session, node: Node, crash: str) -> None:
         second = session.until(partial(_find_winner, session, (away, []), {}), SLOW_ELECTIONS * election_s)
         if winner and second and winner.term == second.term:
             session.nemesis.heal(unheard)
-            _write_through_each(session, objects, session.nodes_of(winner.node, second.node))
+            _write_through_each(session, objects, [session.node(winner.node), session.node(second.node)])
     session.caught_up()
     objects.examine()
 
