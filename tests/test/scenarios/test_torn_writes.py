@@ -38,8 +38,8 @@ def test_held_writes_go_on_until_a_majority_can_tear_and_then_the_power_fails_on
     session.nemesis.strike.return_value = fault_that_tore(NODES if any(can_tear) else ())
     power_loss(session)
     struck = [call.args[0] for call in session.nemesis.strike.call_args_list]
-    assert struck == [*["power-loss:renames"] * 2, "power-loss:all", "power-loss"]
-    assert session.hold.call_count == 2 * writes
+    assert struck == [*["power-loss:renames"] * 2, "power-loss:all", *["power-loss"] * 2]
+    assert session.hold.call_count == 2 * writes + 1
 
 
 def test_a_disk_that_cannot_tear_writes_gets_no_further_power_loss():

@@ -152,6 +152,21 @@ def power_loss(session: Session) -> None:
     objects[-1:].add()  # more commands might cause a snapshot, which discards the torn record
     _recover(session, _cut_power(session, "power-loss"), objects)
     objects.examine()
+    if _can_hold(session) and len(session.voters()) > 1:
+        _lose_sent_entries(session)
+
+
+def _lose_sent_entries(session: Session) -> None:
+    """Cut the power while only the followers can have synced the leader's last entries; then ask each node."""
+    objects, leader = session.objects(4).fill(), session.leader()
+    with session.hold(leader, "before sync **", 5, required=False):
+        objects[1:].submit(leader)
+        session.sleep(WRITES_S)
+        lost = _cut_power(session, "power-loss")
+    session.nemesis.heal(lost)
+    objects[:1].add(session.leader())
+    for node in session.serving_nodes:
+        session.until(session.beside(partial(objects.query, node)).done, WRITES_S)
 
 
 def _tear_writes(session: Session, objects: Objects) -> None:
