@@ -44,8 +44,8 @@ class Past:
         if not session.has("status"):
             session.test.conditions.skip("past", "the adapter has no status()")
             return
-        grow_again = () if self._keeps_log else (self._grow_log,)
-        for part in (self._lead_and_stop, self._grow_log, self._raise_term, *grow_again, self._begin_long_term):
+        grow_early = () if self._keeps_log else (self._grow_log,)
+        for part in (self._lead_and_stop, *grow_early, self._raise_term, self._grow_log, self._begin_long_term):
             self._play(part)
         with contextlib.suppress(NotLanded):
             self._record()
