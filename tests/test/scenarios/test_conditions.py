@@ -118,6 +118,7 @@ def test_a_condition_that_the_backend_rules_out_is_skipped(tmp_path, condition, 
 @pytest.mark.realtime
 def test_a_server_that_ignores_sigterm_is_killed_from_then_on(tmp_path, monkeypatch):
     monkeypatch.setattr(FakeNode, "signal", lambda node, number: None)
+    monkeypatch.setattr(outages, "GRACE_S", 0.2)
     played = Played(tmp_path, RESTART + '    session.restart("n3")', "stopped")
     assert played.faults == [("stop", "n2"), ("kill", "n3")]
     assert "n2 did not exit by itself" in played.conditions["stopped"].skipped

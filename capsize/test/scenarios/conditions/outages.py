@@ -15,6 +15,7 @@ from capsize.nemesis.conditions import CONDITIONS, Kind
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults import find
 from capsize.nemesis.faults.process import PauseProcess
+from capsize.nemesis.faults.restarts import Stop
 from capsize.nemesis.schedule import Step
 from capsize.nemesis.targeting import Record
 from capsize.nemesis.trigger import Failpoint
@@ -24,6 +25,8 @@ from capsize.waiter import Waiter
 
 KILLS = ("kill", "kill-leader", "kill-all", "lose-quorum")
 """The faults that only take nodes down. Others, such as a crash at a failpoint, say how."""
+GRACE_S = 10.0
+"""How long a clean stop may take, as with `docker stop`. Servers wait for their open connections."""
 WAITING_S = 0.1
 """How long messages pile up before a node returns `at-once`: a few heartbeats, and a fraction of an election."""
 LATE_S, LATE_RETURNS = 12.0, 2
@@ -78,7 +81,8 @@ class ConditionedNemesis(ManualNemesis):
         if name is not None and self._suits(name, step):
             self._refuse(step)
             (word,) = CONDITIONS[name].faults
-            injected = self._inject(replace(step, kind=word, fault=find(word)(step.fault.target)))
+            instead = Stop(step.fault.target, GRACE_S) if word == Stop.word else find(word)(step.fault.target)
+            injected = self._inject(replace(step, kind=word, fault=instead))
             self._replaced[injected] = name
         else:
             injected = self._inject(step)

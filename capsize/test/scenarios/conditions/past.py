@@ -8,7 +8,7 @@ from collections.abc import Callable
 
 from capsize.cluster.node import Node
 from capsize.errors import Refused
-from capsize.test.scenarios.conditions.outages import exit_problem
+from capsize.test.scenarios.conditions.outages import GRACE_S, exit_problem
 from capsize.test.scenarios.control import progress_of
 from capsize.test.scenarios.manual_nemesis import NotLanded
 from capsize.test.scenarios.session import Session
@@ -81,7 +81,7 @@ class Past:
 
     def _stop(self, node: Node) -> None:
         session = self._session
-        with session.nemesis("stop", on=node) as stop:
+        with session.nemesis("stop", on=node, grace_s=GRACE_S) as stop:
             self._may_stop = exit_problem(stop) is None
         if self._may_stop:
             self._stopped.add(node)
