@@ -6,7 +6,6 @@ tests are processed at once. An interrupted hunt plays only the tests that have 
 
 import contextlib
 import itertools
-import logging
 import math
 import time
 from collections.abc import Iterable, Iterator, Sequence
@@ -15,7 +14,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
-from capsize.errors import CapsizeError, Refused, StoreError, in_words
+from capsize.errors import Refused, StoreError
 from capsize.finding.time_limit import TIME_LIMIT, time_limit
 from capsize.history.suite_record import Result
 from capsize.hunt.failures import Failures
@@ -23,7 +22,7 @@ from capsize.hunt.search import GENERATION_SIZE, simulate_as_stored, simulate_ba
 from capsize.hunt.session import Hunt
 from capsize.hunt.triage import Repetition
 from capsize.run.further_tries import FurtherTries, Try
-from capsize.run.loop import Job, play
+from capsize.run.loop import Job, play, reportable
 from capsize.run.parallel_note import PARALLEL_NOTE, may_have_shared
 from capsize.run.result import TestResult
 from capsize.run.test import Test
@@ -31,8 +30,6 @@ from capsize.run.trial import Trial, TrialResult
 from capsize.run.workers import Call, InProcess, Workers
 from capsize.test.interrupts import EndedEarly, Interruption
 from capsize.text.formatting import count
-
-logger = logging.getLogger(__name__)
 
 SHOW_EVERY_S = 0.5
 FILE_TIME_STEP_S = 2.0
@@ -210,14 +207,10 @@ class _Supply:
         except EndedEarly:
             return None
         except Exception as error:  # a bug of capsize or of an adapter ends this test, not the hunt
-            if not isinstance(error, CapsizeError):
-                logger.exception("a test ended with an unexpected error")
+            known = reportable(error)
             self._hunt.state.failed += 1
             if job.began_s >= self._failed_at_s:
                 self._failed_at_s = time.monotonic()
-                known = (
-                    error if isinstance(error, CapsizeError) else CapsizeError(f"unexpected error: {in_words(error)}")
-                )
                 self._failures.add("a test could not run", known, has_runs=self._hunt.runs > 0)
             return None
         self._failures.in_a_row = 0

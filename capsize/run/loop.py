@@ -1,13 +1,17 @@
 """The one loop of `run`, `campaign`, `hunt`, `shrink` and `replay`. Each command has its own supply of jobs."""
 
+import logging
 import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, wait
 from dataclasses import dataclass, field
 from typing import Any, Protocol
 
+from capsize.errors import CapsizeError, in_words
 from capsize.run.workers import Task, Workers
 from capsize.test.interrupts import Interruption
+
+logger = logging.getLogger(__name__)
 
 TICK_S = 0.25
 
@@ -71,3 +75,11 @@ def turns[J: Job[Any]](
         for future in list(filter(Future.done, running)):
             finish(running.pop(future), future)
         yield list(running.values())
+
+
+def reportable(error: Exception) -> CapsizeError:
+    """Return the error of a job for the user. A bug of capsize, an adapter or a listener also logs its traceback."""
+    if isinstance(error, CapsizeError):
+        return error
+    logger.error("a test ended with an unexpected error", exc_info=error)
+    return CapsizeError(f"unexpected error: {in_words(error)}")

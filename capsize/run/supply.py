@@ -1,6 +1,5 @@
 """The supply of one run: it hands out the tests of a list, and keeps their results and the run's record."""
 
-import logging
 import shlex
 import time
 from collections import Counter, deque
@@ -13,12 +12,13 @@ from capsize.checker.cluster.trouble import Kind, troubles_of
 from capsize.cluster.backends.run_manifest import ProcessIdentity
 from capsize.cluster.loading.find import load
 from capsize.config import DEFAULT, RunConfig, is_given
-from capsize.errors import CapsizeError, in_words
+from capsize.errors import CapsizeError
 from capsize.history.suite_record import Result, SuiteRecord
 from capsize.run.busy_machine import can_cause_error
 from capsize.run.further_tries import FurtherTries, Try
 from capsize.run.library import PlayLibrary
 from capsize.run.listing import Listing
+from capsize.run.loop import reportable
 from capsize.run.playing import PlayTest
 from capsize.run.result import TestResult
 from capsize.run.retries import Again, Confirmed, EndedTry
@@ -30,8 +30,6 @@ from capsize.test.output.progress_listener import ProgressListener
 from capsize.test.plan.setup import Traits
 from capsize.test.plan.why_not import why_not
 from capsize.text.progress_lines import warning
-
-logger = logging.getLogger(__name__)
 
 MAX_EARLY, MAX_IN_A_ROW = 3, 6
 """The run ends when this many tests had the same failure before any fault, or this many in a row ended alike."""
@@ -281,11 +279,9 @@ class Suite:
             return TestResult(Result.LEFT, str(error))
         except Exception as error:
             is_first = not any(entry.tries and entry.played.result != Result.SKIPPED for entry in self.entries.values())
-            if not isinstance(error, CapsizeError):  # a bug of capsize, of an adapter, or of the caller's listener
-                if is_first and self.record.campaign is None:
-                    raise
-                logger.exception("a test ended with an unexpected error")
-                error = CapsizeError(f"unexpected error: {in_words(error)}")
+            if is_first and self.record.campaign is None and not isinstance(error, CapsizeError):
+                raise
+            error = reportable(error)
             self._errors += 1
             if is_first:
                 self.error = error

@@ -7,6 +7,7 @@ from collections import defaultdict
 from datetime import UTC, datetime
 
 from capsize.history import store
+from capsize.history.cluster.conditions import PlayedCondition
 from capsize.history.verdict import Anomaly, Axis, BugReference, Finding, Verdict, merge
 from capsize.test.runner import Finished
 
@@ -74,7 +75,9 @@ class ScriptedTests:
         is_scenario = len(config.faults) == 1 and config.faults[0] not in ("default", "kill", "partition")
         verdict = verdict_of(ending, config.faults[0] if is_scenario else "")
         folder = store.new_folder(root, config.folder_name, config.seed, datetime.now(UTC), setup.name)
-        store.write_json(folder / store.RUN, {"config": config.to_json(), "suite": setup.suite, "test": setup.name})
+        facts = {"config": config.to_json(), "suite": setup.suite, "test": setup.name}
+        facts["conditions"] = [PlayedCondition(each, each).to_json() for each in config.condition_names]
+        store.write_json(folder / store.RUN, facts)
         store.write_json(folder / store.VERDICT, verdict.to_json())
         store.write_text(folder / store.SCHEDULE, '{"steps": []}')
         fault = '{"process":"nemesis","type":"info","f":"kill","time_ns":0,"value":{"id":1,"phase":"intend"}}\n'

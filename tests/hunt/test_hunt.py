@@ -465,6 +465,7 @@ def test_a_hunt_that_cannot_go_on_still_prints_what_it_found(
     table = Dying()
     table.root = tmp_path / "hunt-raft"
     monkeypatch.setattr("capsize.cli.commands.hunt._generator", lambda *_: table)
+    monkeypatch.setattr("capsize.cli.commands.hunt._remaining_tests", lambda generator, seed: [])
     monkeypatch.setattr("capsize.cli.commands.hunt.PlayTest", lambda *_, **__: table)
     assert invoke(["hunt", "--store", str(tmp_path), "--seed", "7"]) == 1
     first, found, *_ = capsys.readouterr().out.splitlines()
