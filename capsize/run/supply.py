@@ -249,7 +249,8 @@ class Suite:
                 if trouble.kind is Kind.LINKS:
                     self._bypass = self._bypass or trouble.reason
             if played.result in (Result.PASSED, Result.PLAYED):
-                self._traits[_key(job.given.config)] = played.finished.traits
+                key = _key(job.given.config)
+                self._traits[key] = played.finished.traits.after(self._traits.get(key, Traits()))
                 self._working.add(played.finished.config.workload)
         test, options = job.given, self._other_snapshots(job, played)
         job.had_company &= test.name != LIBRARY
