@@ -300,6 +300,8 @@ RULES: tuple[Rule, ...] = (
         "thesis §3.8",
         (
             Caught("apply.leader_only", "restart"),
+            Caught("recover.long_record_unread", "restart+large"),
+            Caught("recover.nul_dropped", "restart+text"),
             Caught("apply.twice_after_restart", "restart:alone"),
             Caught("recover.append_after_torn_tail", "restart:power"),
             Caught("snap.terms_sorted_as_text", "restart+past"),

@@ -61,6 +61,8 @@ def test_only_these_mutants_are_spared_the_simulator_and_a_golden_trial() -> Non
         "disk.fsync_retried",
         "apply.again_after_lower_commit",
         "stall.snapshot_too_large",
+        "recover.long_record_unread",
+        "recover.nul_dropped",
         "disk.no_folder_sync",
         "disk.rename_unsynced",
         "snap.write_error_ignored",
