@@ -87,8 +87,9 @@ def _play_parts(session: Session, parts: Combination, point: str | None, unfinis
         session.snapshot(session.voters(), verify=False)
     node = WHO[parts.who](session)
     if parts.has_one_snapshot:  # so that the commands cause none of their own
-        session.snapshot(session.leader())
         session.snapshot(session.followers(), verify=False)
+        session.fill_log(2)  # the index of the leader's next snapshot then tells it from those of the others
+        session.snapshot(session.leader())
         session.caught_up()
     stage = Stage(session, parts, node, objects, was_leader=session.leader() is node)
     if stage.was_leader and (parts.meanwhile, parts.size) == ("commands", "few") and parts.away not in STAYS_IN_STEP:
