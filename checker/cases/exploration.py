@@ -8,7 +8,7 @@ from dataclasses import replace
 from capsize.checker.cases.dry_run import DryRun, Position
 from capsize.checker.cases.script import MAX_WAIT_S, Action, AwaitTimer, Event, Script, Send
 from capsize.checker.cases.search import Search
-from capsize.checker.cases.tracing import Case
+from capsize.checker.cases.tracing import Case, ready_to_trace
 from capsize.checker.spec.definition import Definition
 from capsize.checker.spec.rehearsal import rehearse
 from capsize.checker.spec.timers import Delay
@@ -151,5 +151,5 @@ def explore(definition: Definition, skipped: frozenset[str] = frozenset()) -> Ex
 
 def _explore(given: tuple[Definition, frozenset[str]]) -> Exploration:
     definition, skipped = given
-    with rehearse(definition).shared.watched():
+    with rehearse(definition).shared.watched(), ready_to_trace():
         return Exploration(definition, skipped)

@@ -3,7 +3,9 @@
 import functools
 import inspect
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Generator, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from dataclasses import replace
 from types import FrameType
 from typing import Any, NamedTuple
@@ -35,6 +37,21 @@ class Transition(NamedTuple):
     case: Case
     state: State
     timers: list[Timer]
+
+
+@contextmanager
+def ready_to_trace() -> Generator[None]:
+    """Keep a trace function in an idle thread, so that a `Tracer` is cheap in this block.
+
+    When the first thread begins to trace, and when the last one stops, Python rewrites every function that any thread
+    is executing. Beside the threads of a test, that takes many times as long as the traced call.
+    """
+    with ThreadPoolExecutor(1) as idle:
+        idle.submit(sys.settrace, lambda frame, event, argument: None).result()
+        try:
+            yield
+        finally:
+            idle.submit(sys.settrace, None)
 
 
 class Tracer:

@@ -1,5 +1,6 @@
 """The cases of a class, and the scripts that reach them."""
 
+import dis
 import itertools
 from concurrent.futures import ThreadPoolExecutor
 from random import Random
@@ -11,6 +12,7 @@ from capsize.checker.cases.dry_run import DryRun
 from capsize.checker.cases.exploration import explore
 from capsize.checker.cases.script import Event
 from capsize.checker.cases.search import Search
+from capsize.checker.cases.tracing import ready_to_trace
 from capsize.checker.spec.arguments import Supply
 from capsize.checker.spec.definition import Definition
 from capsize.spec import Spec, command, query, seen, unique
@@ -201,3 +203,13 @@ def test_threads_that_ask_at_once_share_one_search():
     with ThreadPoolExecutor(3) as pool:
         first, *others = pool.map(explore, [Definition.of(Another)] * 3)
     assert all(other is first for other in others)
+
+
+def test_no_code_stays_instrumented_for_tracing():
+    def is_instrumented():
+        return any("INSTRUMENTED" in each.opname for each in dis.get_instructions(is_instrumented, adaptive=True))
+
+    before = is_instrumented()  # as under a debugger
+    with ready_to_trace():
+        assert is_instrumented()
+    assert is_instrumented() is before
