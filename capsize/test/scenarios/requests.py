@@ -8,6 +8,7 @@ from functools import cached_property
 from capsize.checker.spec.timers import WATCH
 from capsize.errors import in_words
 from capsize.history.cluster.script_lines import UNSCRIPTED
+from capsize.history.operation import Invocation
 from capsize.test.clients.load import Load
 from capsize.test.clients.optional_operations import can_delete
 from capsize.test.monitors.key_groups import TRIES_PER_GROUP
@@ -20,6 +21,7 @@ from capsize.test.scenarios.manual_nemesis import NotLanded
 from capsize.test.scenarios.objects import Objects
 from capsize.workloads.framework.objects import ObjectSource, has_objects
 from capsize.workloads.framework.spec_workload import SpecWorkload
+from capsize.workloads.framework.spelling import OVERWRITING
 from capsize.workloads.large import LargeRegisters
 
 OBJECTS = 12
@@ -48,6 +50,8 @@ class Requests:
         self._backlog: Objects | None = None
         """The objects that get the next burst of a backlog."""
         self._unread_backlog: list[Objects] = []
+        self._large_keys: list[int] = []
+        """Those of the unread backlog that still hold a large value."""
         self._load_users = 0
         self._lock = threading.Lock()
 
@@ -121,6 +125,7 @@ class Requests:
         sent = 0
         if self._large is not None:
             self._large.before_filling()
+            self._shrink_backlog(self._large)
         while sent < entries:
             if not self._unread_fillers or self._filler_commands >= FILLERS * FILLER_COMMANDS:
                 self._unread_fillers.append(self._new_objects(FILLERS))
@@ -135,21 +140,33 @@ class Requests:
     def _send_burst(self) -> int:
         """Send large values to several objects at once; return how many succeeded. Registers get several in turn."""
         assert self._large is not None
-        assert self._source is not None
         if (objects := self._backlog) is None:
             objects = self._new_objects(BURST)
             self._large.add_objects(objects.keys, large=True, fillers=True)
             self._unread_backlog.append(objects)
-        commands = [op for key in objects.keys if (op := self._source.storing(key)) is not None]
+            self._large_keys += objects.keys
+        commands = self._storing(objects.keys)
         succeeded = sum(answer.result().outcome == "ok" for answer in objects.submit(commands=commands))
-        overwrites = all(op.f in ("write", "put") for op in commands)
+        overwrites = all(op.f in OVERWRITING for op in commands)
         self._backlog = objects if overwrites and succeeded == len(commands) else None
         return succeeded
+
+    def _shrink_backlog(self, large: LargeValues) -> None:
+        """Give all its registers but one a short value. Filling a log may cause dozens of snapshots of the state."""
+        keys, self._large_keys, self._backlog = self._large_keys[1:], [], None
+        large.keep_short(keys)
+        for op in self._storing(keys):
+            if op.f in OVERWRITING:
+                self._unread_backlog[-1].submit(commands=[op])[0].result()
+
+    def _storing(self, keys: Sequence[int]) -> list[Invocation]:
+        assert self._source is not None
+        return [op for key in keys if (op := self._source.storing(key)) is not None]
 
     def take_fillers(self) -> list[Objects]:
         """Return the fillers that have not been read yet. They get no further commands, which could hide a loss."""
         fillers = [*self._unread_fillers, *self._unread_backlog]
-        self._unread_fillers, self._unread_backlog, self._backlog = [], [], None
+        self._unread_fillers, self._unread_backlog, self._large_keys, self._backlog = [], [], [], None
         return [each for each in fillers if each.queries()]
 
     @contextlib.contextmanager

@@ -90,6 +90,13 @@ def test_a_node_misses_a_backlog_of_the_largest_values_that_the_server_accepts(s
     expect_same_verdict(finished.folder)
 
 
+def test_a_filled_log_has_a_backlog_but_leaves_a_small_state(server):
+    finished = server.play("large", "session.fill_log(40)", Traits(value_sizes={"register": 500_000}))
+    expect_verdict(finished.verdict.valid, True, finished.verdict.axes)
+    assert sum(len(text) for op in server.taken for text in texts_of(op)) > 16 << 20
+    assert sum(isinstance(value, str) for key, value in server.world.values.items() if str(key).startswith("2000")) == 1
+
+
 def test_a_size_that_an_earlier_test_has_learned_is_not_tried_again(server):
     server.play("large", CHANGES, Traits(value_sizes={"register": 20_000}))
     assert {len(text) for op in server.taken for text in texts_of(op)} == {20_000}

@@ -69,6 +69,10 @@ class LargeValues:
         if large:
             self._always.update(keys)
 
+    def keep_short(self, keys: Sequence[Value]) -> None:
+        """Give these fillers no further large values."""
+        self._always.difference_update(keys)
+
     def before_commands(self, *, at_once: int = 1) -> None:
         """Make the next value of the scenario's objects large, or a burst of those that are sent at once."""
         self._due = min(at_once, BURST)
