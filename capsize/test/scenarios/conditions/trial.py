@@ -95,13 +95,15 @@ class Trial:
         if form is not None:
             self._spelling.assign(key, tried, form)
         requests = [Invocation(write, key, tried), read]
-        if form is not None and form.size > BULKY:  # each request with it is expensive
-            return requests + [Invocation("cas", key, (tried, usual))] * ("cas" in commands)
-        if "cas" in commands:  # a client may take the empty text for a missing value
+        if "cas" not in commands:
+            return [read, *requests]
+        if form is EMPTY:  # a client may take the empty text for a missing value
             creations = [Invocation("cas", key, (None, last))] if getattr(workload, "creates", False) else []
-            swaps = [Invocation("cas", key, pair) for pair in ((tried, usual), (usual, tried))]
-            requests = [swaps[0], *requests, *creations, *swaps, read]
-        return [read, *requests, Invocation(write, key, last)]
+            away, back = (Invocation("cas", key, pair) for pair in ((tried, usual), (usual, tried)))
+            return [read, away, *requests, *creations, away, back, read, Invocation(write, key, last)]
+        if form is not None and form.size <= BULKY:
+            self._spelling.assign(key, usual, form)
+        return [*requests, Invocation("cas", key, (tried, usual)), read]  # few entries: some scenarios need a short log
 
     def _appends(self, key: int, form: Form | None) -> list[Invocation]:
         items = [f"{number};" for number in itertools.islice(self._numbers, 2)]
