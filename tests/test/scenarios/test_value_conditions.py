@@ -142,3 +142,42 @@ def test_text_that_a_restart_damages_is_found(server, lost):
             clients.read(key, within_s=10)
     """
     expect_verdict(server.play("text", body).verdict.valid, False)
+
+
+NOTES = """
+from capsize.spec import Spec, command, query, unique
+
+class Notes(Spec):
+    def __init__(self):
+        self.notes = []
+
+    @command(text=unique("note {}"))
+    def add(self, text):
+        self.notes.append(text)
+        return len(self.notes)
+
+    @query
+    def read(self):
+        return self.notes
+"""
+
+
+def test_the_objects_of_a_class_get_one_large_argument_each(server, tmp_path, monkeypatch):
+    notes = {}
+
+    def apply(client, op):
+        if op.f == "read":
+            return list(notes.get(op.key, ()))
+        if len(op.value["text"]) > 64 << 10:
+            return "too long"
+        notes.setdefault(op.key, []).append(op.value["text"])
+        return len(notes[op.key])
+
+    monkeypatch.setattr(FakeClient, "_apply", apply)
+    (file := tmp_path / "notes.py").write_text(NOTES)
+    finished = server.play("large,text", ABSENCE, workload=f"{file}:Notes")
+    expect_verdict(finished.verdict.valid, True, finished.verdict.axes)
+    large = [[len(text) for text in texts].count(50_000) for texts in notes.values()]
+    assert max(large) == 1
+    assert sum(large) > 50
+    assert any("\0" in text for texts in notes.values() for text in texts[1:])
