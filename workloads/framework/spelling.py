@@ -230,11 +230,12 @@ class _SpellingClient(GuardedClient):
     def invoke(self, op: Invocation) -> Reply:
         request, forms = self._spelling.spell(op, is_probe=self._is_probe)
         self._inner.timeout_s = self.timeout_s + self._extra_s
-        reply = None
         try:
             reply = self._inner.invoke(request)
-        finally:
-            self._spelling.note(op, forms, has_succeeded=reply is not None)
+        except Exception:
+            self._spelling.note(op, forms, has_succeeded=False)
+            raise
+        self._spelling.note(op, forms, has_succeeded=True)
         return Reply(self._spelling.shorten(op, reply.result), reply.meta)
 
 
