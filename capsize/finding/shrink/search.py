@@ -246,12 +246,15 @@ class Search:
             under_way = running.count(planned)
             return tally_of(tries).tries + under_way < wanted and len(tries) + under_way < 2 * wanted
 
-        fresh = self.log.of(winner, Purpose.MEASURE)
-        if is_due(planned := PlannedTry(winner, Purpose.MEASURE), fresh, self._fresh_tries):
-            return planned
+        fresh = PlannedTry(winner, Purpose.MEASURE)
+        is_fresh_due = is_due(fresh, self.log.of(winner, Purpose.MEASURE), self._fresh_tries)
+        if is_fresh_due and self.rate_of(winner).came_back < self._min_failures:
+            return fresh
         winner = self.best
         rate = self.rate_of(winner)
-        for control in controls_of(winner).values():
+        for name, control in controls_of(winner).items():
+            if is_fresh_due and name not in winner.conditions:  # a needed condition says more than an exact rate
+                break
             tries = self.log.of(control)
             so_far = tally_of(tries)
             can_be_settled = rate.is_higher_than(Tally(so_far.came_back, max(so_far.tries, CONTROL_TRIES)))
@@ -259,6 +262,8 @@ class Search:
                 planned = PlannedTry(control, Purpose.CONTROL)
                 if is_due(planned, tries, CONTROL_TRIES):
                     return planned
+        if is_fresh_due:
+            return fresh
         planned = PlannedTry(winner, Purpose.MEASURE)
         is_rough = 0 < rate.came_back < ENOUGH_FAILURES - len(running)
         return planned if is_rough and is_due(planned, self.log.of(winner), self._max_fresh_tries) else None

@@ -29,13 +29,13 @@ NO_FAULTS = Schedule((), 1)
 REPRODUCER = RealReproducer(RunConfig(seed=1, faults=(), conditions="large"), NO_FAULTS)
 
 
-def shrunk(needed):
+def shrunk(needed, seconds=600):
     bug = Bug(1, "a", possible=lambda candidate: set(needed) <= set(candidate.conditions))
 
     def play(candidate):
         return replace(bug(candidate), conditions={name: SAYS[name] for name in candidate.conditions})
 
-    return run_search(new_search(play, WHOLE), play)
+    return run_search(new_search(play, WHOLE), play, seconds)
 
 
 def finding_in(folder, **more):
@@ -49,6 +49,12 @@ def test_the_file_keeps_exactly_the_needed_conditions_and_its_test_has_them(tmp_
     assert finding.reproducer.test("replay").config.condition_names == needed
     lines = [text for label, text in facts_of(finding) if label == "needs"]
     assert [name for name, says in SAYS.items() if any(f"only {says}" in text for text in lines)] == list(needed)
+
+
+def test_a_short_search_shows_that_a_condition_is_needed_before_it_makes_the_rate_exact():
+    finding = shrunk(("large",), 230)
+    assert "large" in finding.needs
+    assert 4 <= finding.tally.tries < 10
 
 
 @pytest.mark.parametrize(
