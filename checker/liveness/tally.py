@@ -39,14 +39,16 @@ class Tally:
         self._max_pause_ns = max_pause_ns
         self._lock = threading.Lock()
         self._counts = Counter[str]()
-        self._last_node = ""
+        self._last_node = self._last_leader = ""
         self._last_of_key: dict[str, str] = {}
         self._streaks: dict[str, set[str]] = {}
         """The keys that each node has served since its last failure."""
         self._turns = Counter[str]()
 
-    def add(self, node: str, outcome: Outcome, now_ns: int, op: Invocation | None, *, not_leader: bool) -> None:
-        """Count a completed request; `op` is None for a probe."""
+    def add(
+        self, node: str, outcome: Outcome, now_ns: int, op: Invocation | None, *, not_leader: bool, leads: bool = False
+    ) -> None:
+        """Count a completed request; `op` is None for a probe. `leads`: the node's last status said that it leads."""
         with self._lock:
             if outcome != "ok":
                 self.failed_ns[node] = now_ns
@@ -64,6 +66,10 @@ class Tally:
             self.unserved_since_ns = None
             self._counts["ok"] += 1
             self._counts["switches"] += node != self._last_node
+            if leads:
+                if self._last_leader not in ("", node):  # a scenario asks only leaders, so no refusal shows the change
+                    self._streaks.clear()
+                self._last_leader = node
             if op is not None:
                 self.last_request = op
                 if not self.followers_serve:

@@ -85,14 +85,24 @@ class Duties:
         """Return whether the request changes nothing."""
         return op.f in self._reads or _only_reads(op)
 
-    def add(self, op: Invocation, node: str, outcome: Outcome, now_ns: int, error: str, *, not_leader: bool) -> None:
-        """Count a completed request of the workload."""
+    def add(
+        self,
+        op: Invocation,
+        node: str,
+        outcome: Outcome,
+        now_ns: int,
+        error: str,
+        *,
+        not_leader: bool,
+        leads: bool = False,
+    ) -> None:
+        """Count a completed request of the workload; see `Tally.add`."""
         kind, keys = Duty(op.f, is_read=self.is_read(op)), [freeze(key) for key in keys_of(op)]
         duties = [Duty(op.f, at, key, kind.is_read) for key in dict.fromkeys((None, *keys)) for at in (None, node)]
         with self._lock:
             is_watch = self._answers_refusals and op.f == WATCH  # it needs no leader, and no probe may repeat it
             for tally in [self._kinds[op.f]] if is_watch else [self.tally(kind), self._kinds[op.f]]:
-                tally.add(node, outcome, now_ns, op, not_leader=not_leader)
+                tally.add(node, outcome, now_ns, op, not_leader=not_leader, leads=leads)
             if not kind.is_read:
                 self._changes.add(op.f, freeze(op.key), node, outcome)
             if outcome == "ok":

@@ -24,6 +24,7 @@ from capsize.checker.liveness.requests import KEY_PROBE, MAY_BE_REFUSED, MIN_PRO
 from capsize.checker.models import MODELS, Model
 from capsize.cluster.client import GRACE_S, Client, in_background
 from capsize.cluster.cluster import READY_PROCESS, Cluster
+from capsize.cluster.groups import in_group
 from capsize.cluster.protocols.json_lines import NotKnown, is_answer
 from capsize.cluster.system import NodeStatus, System
 from capsize.errors import CapsizeError, StoreError
@@ -183,7 +184,10 @@ class Probes:
 
     def count(self, op: Invocation, node: str, outcome: Outcome, error: str, not_leader: bool) -> None:
         """Count a completed request of the workload."""
-        self.duties.add(op, node, outcome, self.clock.now_ns(), error, not_leader=not_leader)
+        poll = self.cluster.last_polls.get(node)
+        status = None if poll is None else in_group(poll.status, self.group)
+        leads = status is not None and status.role == "leader"
+        self.duties.add(op, node, outcome, self.clock.now_ns(), error, not_leader=not_leader, leads=leads)
 
     def close(self) -> None:
         """Record nothing more, and disconnect the probes that still wait: they may end after the history is closed."""

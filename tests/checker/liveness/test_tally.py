@@ -49,6 +49,17 @@ def test_one_turn_is_enough_before_the_first_failure():
     assert tally_of(*[(node, 0, "ok") for node in ("n1", "n2", "n1")]).owes("n2")
 
 
+@pytest.mark.parametrize(
+    ("nodes", "leaders", "followers_serve"),
+    [("ABA", "ABA", False), ("ABCABCAB", "ABCABCAB", False), ("ABA", "AAA", True), ("ABA", "BBB", True)],
+)
+def test_a_change_of_leader_is_no_turn_even_if_only_leaders_are_asked(nodes, leaders, followers_serve):
+    tally = Tally(10**9)
+    for now_ns, (node, leader) in enumerate(zip(nodes, leaders, strict=True), 1):
+        tally.add(node, "ok", now_ns, Invocation("write", 0, 1), not_leader=False, leads=node == leader)
+    assert tally.followers_serve is followers_serve
+
+
 def test_nodes_that_each_lead_some_keys_owe_nothing():
     assert not any(map(tally_of(*[(node, key, "ok") for key, node in enumerate(NODES)] * 30).owes, NODES))
 
