@@ -371,6 +371,7 @@ class System(ABC):
         """Ask the running node `through` to add `node` as a voter; must end in time.
 
         `node` is running, or capsize starts it afterwards. It keeps its data directory.
+        Raise DefiniteError only if the change can never take effect.
         """
         raise NotImplementedError
 
@@ -378,6 +379,7 @@ class System(ABC):
         """Ask the running node `through` to remove `node` from the voters; must end in time.
 
         Return only after the removal is committed: the nemesis may delete `node`'s data next.
+        Raise DefiniteError only if the change can never take effect.
         """
         raise NotImplementedError
 

@@ -1,6 +1,7 @@
 """Records each request for a change of members with its answer; `checker/cluster/member_answers.py` checks them."""
 
 import contextlib
+import re
 import threading
 from collections import Counter, defaultdict
 from collections.abc import Callable, Generator, Mapping
@@ -10,6 +11,9 @@ from capsize.checker.cluster.member_answers import ANSWER, ASK, LINE, LOOK, Vote
 from capsize.errors import AdapterError, DefiniteError, StoreError, in_words
 from capsize.raft.runtime.client import NotDone
 
+NO_CONNECTION = re.compile("connection ?refused|econnrefused|connectexception", re.IGNORECASE)
+"""A client program reports a failed connection only in words."""
+
 
 def is_certain_refusal(error: BaseException | None) -> bool:
     """Return whether a hook has promised that its change will not happen. An HTTP status alone promises nothing.
@@ -18,9 +22,11 @@ def is_certain_refusal(error: BaseException | None) -> bool:
 
     >>> is_certain_refusal(DefiniteError("not the leader")), is_certain_refusal(RuntimeError("leadership lost"))
     (True, False)
+    >>> is_certain_refusal(DefiniteError("[Errno 111] Connection refused"))
+    False
     """
     if isinstance(error, DefiniteError | NotDone):
-        return not is_unreachable(error)
+        return not (is_unreachable(error) or NO_CONNECTION.search(str(error)))
     return isinstance(error, AdapterError) and is_certain_refusal(error.__cause__)
 
 

@@ -61,7 +61,8 @@ class Vote:
         elif event == LOOK and not self.pending:
             self.was_added = votes and (self.was_added or self.is_accepted)
             self.is_accepted = self.is_accepted and not votes
-            self.possible, self.is_excused, self.promises = {votes}, False, {}
+            self.is_excused = self.is_excused and not votes  # the system may still take the node back
+            self.possible, self.promises = {votes}, {}
 
     def _take_answer(self, outcome: str, votes: bool, line: Mapping[str, Any]) -> None:
         self.promises[outcome, votes] = line
@@ -132,4 +133,6 @@ def _anomaly(name: str, node: str, vote: Vote, look: Line) -> Anomaly:
         f"{', '.join(seen.texts('voters'))}, for {seen.number('still_s') or 0:g} s."
     )
     details = {"node": node, "at_s": round(look.time_ns / 1e9, 3), "answer": dict(answer), "look": dict(seen)}
-    return Anomaly(name, (first, second), details=details, facts=Facts(nodes=(node,), time_ns=look.time_ns))
+    hint = ("If that reply can follow an entry in the log, the hook must report an unknown outcome instead.",)
+    sentences = (first, second, *(hint if name == REFUSED_APPLIED else ()))
+    return Anomaly(name, sentences, details=details, facts=Facts(nodes=(node,), time_ns=look.time_ns))

@@ -131,7 +131,7 @@ def _look(active: ActiveFaults, name: str) -> None:
             return
 
 
-def _await_spread(active: ActiveFaults, name: str) -> None:
+def await_spread(active: ActiveFaults, name: str) -> None:
     """After a confirmed removal, record if a majority soon knows of it. The system may take the node back later."""
 
     def has_spread() -> bool:
@@ -186,7 +186,7 @@ def _remove(active: ActiveFaults, node: Node) -> None:
         record_change(active, node.name, Stage.REMOVING)
         active.admin.remove(node.name)
         record_change(active, node.name, Stage.REMOVED)
-        _await_spread(active, node.name)
+        await_spread(active, node.name)
     finally:
         notes.open.discard(node.name)
 

@@ -13,7 +13,14 @@ from capsize.history.operation import Outcome
 from capsize.nemesis.active import ActiveFaults, Errors
 from capsize.nemesis.cluster_admin import is_refusal
 from capsize.nemesis.fault import Plan, Probe, Situation
-from capsize.nemesis.faults.membership import MembershipNotes, RemoveMember, WipeAndRejoin, readmit, record_change
+from capsize.nemesis.faults.membership import (
+    MembershipNotes,
+    RemoveMember,
+    WipeAndRejoin,
+    await_spread,
+    readmit,
+    record_change,
+)
 from capsize.test.scenarios.control import ClusterControl
 from capsize.test.scenarios.manual_nemesis import InjectedFault, NotLanded
 
@@ -118,6 +125,7 @@ class Members:
         """Take the answer that the node's removal is committed."""
         self._notes.open.discard(node.name)
         record_change(self._session.test.active, node.name, Stage.REMOVED)
+        await_spread(self._session.test.active, node.name)
 
     def begin_removal(self, node: Node, via: Node) -> Future[Outcome]:
         """Ask `via` once to remove the node, without waiting."""

@@ -102,6 +102,8 @@ def usual_meaning(f, key, value, status, body):
         return "not-leader"
     if status in (401, 405, 415):
         return "fail"
+    if f == "remove_member" and (status == 202 or re.search("leader|false", body.lower())):  # perhaps not committed
+        return None
     if key is not None and "leader" in body.lower():
         return None
     if key is not None and body.strip() and not is_json(body):

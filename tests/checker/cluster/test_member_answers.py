@@ -27,6 +27,7 @@ def names(events, *others):
 
 ADD, REMOVE = True, False
 LOST = [*look(True), *request(REMOVE, "ok"), *look(True)]
+SPREAD = [*look(True), *request(REMOVE, "ok"), {"event": "spread"}]
 
 
 @pytest.mark.parametrize(
@@ -40,7 +41,8 @@ LOST = [*look(True), *request(REMOVE, "ok"), *look(True)]
         ([*look(True), *request(REMOVE, "info"), *request(REMOVE, "fail"), *look(True), *look(False)], []),
         ([*look(False), *request(ADD, "ok"), *look(False), *request(ADD, "fail"), *look(True)], []),
         ([*request(REMOVE, "fail"), *look(False)], []),
-        ([*look(True), *request(REMOVE, "ok"), {"event": "spread"}, *look(True)], []),
+        ([*SPREAD, *look(True)], []),
+        ([*SPREAD, *look(False), *request(ADD, "fail"), *look(True)], []),
         ([*look(True), {"event": "ask", "votes": False}, *look(False)], []),
     ],
 )

@@ -222,6 +222,11 @@ class TestForKeysAndForAClass:
     def test_a_hook_may_answer_in_words(self, spec, serve, connect):
         assert meaning(connect(serve(reply(200, b"taken")), spec=spec), Invocation("snapshot", None)) == "ok"
 
+    def test_a_removal_is_confirmed_only_by_a_reply_that_cannot_be_a_refusal(self, spec, serve, connect):
+        expected = {"202 ": "info?", "200 not leader": "info?", '200 {"ok": false}': "info?", "200 removed": "ok"}
+        client = connect(serve(*(reply(text[:3], text[4:].encode()) for text in expected)), spec=spec)
+        assert {text: meaning(client, Invocation("remove_member", None, "n2")) for text in expected} == expected
+
     def test_a_redirect_keeps_method_query_body_and_type(self, spec, serve, connect):
         follower, leader = serve(), serve()
         client, path = connect(follower, spec=spec), "/kv?key=a%20b&at=3"

@@ -122,6 +122,7 @@ public class Client {
         var body = content.toLowerCase(Locale.ROOT);
         if (Set.of(301, 302, 307, 308, 421).contains(status)) return "not-leader";
         if (Set.of(401, 405, 415).contains(status)) return "fail";
+        if (f.equals("remove_member") && (status == 202 || body.contains("leader") || body.contains("false"))) return ""; // perhaps not committed
         if (!key.equals("null") && (status == 202 || body.contains("leader"))) return "";
         // @IF SPEC@
         if (!key.equals("null") && !body.isBlank() && !isJson(content)) return "";

@@ -193,6 +193,8 @@ func usualMeaning(op operation, status int, content []byte) string {
 		return "not-leader"
 	case status == 401 || status == 405 || status == 415:
 		return "fail"
+	case op.F == "remove_member" && (status == 202 || strings.Contains(body, "leader") || strings.Contains(body, "false")):
+		return "" // perhaps not committed
 	case !isHook && strings.Contains(body, "leader"):
 		return ""
 	// @IF SPEC@

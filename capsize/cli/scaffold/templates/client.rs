@@ -135,7 +135,7 @@ fn matches(pattern: &str, text: &str) -> bool {
 
 /// Return what a reply means with every server; None if only REPLIES can tell.
 // @IF SPEC@
-fn usual_meaning(_f: &str, key: &str, _value: &str, status: u16, content: &str) -> Option<&'static str> {
+fn usual_meaning(f: &str, key: &str, _value: &str, status: u16, content: &str) -> Option<&'static str> {
 // @ELSE@
 fn usual_meaning(f: &str, key: &str, value: &str, status: u16, content: &str) -> Option<&'static str> {
 // @END@
@@ -146,6 +146,7 @@ fn usual_meaning(f: &str, key: &str, value: &str, status: u16, content: &str) ->
     match status {
         301 | 302 | 307 | 308 | 421 => Some("not-leader"),
         401 | 405 | 415 => Some("fail"),
+        _ if f == "remove_member" && (status == 202 || body.contains("leader") || body.contains("false")) => None, // perhaps not committed
         _ if key != "null" && (status == 202 || body.contains("leader")) => None,
         // @IF SPEC@
         _ if key != "null" && !body.trim().is_empty() && !is_json(content) => None,
