@@ -4,7 +4,7 @@ That is a property of the disks, and no fault. So the nodes stay free for the fa
 judged as on fast disks.
 """
 
-from capsize.test.scenarios.conditions.outages import possible
+from capsize.test.scenarios.conditions.outages import UNUSED_DISK, possible
 from capsize.test.scenarios.session import Session
 
 SHARE_OF_DECLARED, SHARE_OF_SEEN = 0.01, 0.03
@@ -24,6 +24,9 @@ def choose_delay_ms(session: Session) -> int | None:
 
 def slow_down(session: Session, delay_ms: int) -> None:
     """Delay every fsync from now on."""
+    if not any(map(session.test.active.admin.has_used_disk, session.names)):
+        session.test.conditions.skip("slow-disks", UNUSED_DISK)
+        return
     for node in session.nodes:
         node.disk.set_fsync_delay(delay_ms)
     session.test.conditions.applied("slow-disks", f"on disks that take {delay_ms} ms for each fsync")

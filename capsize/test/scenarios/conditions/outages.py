@@ -31,6 +31,7 @@ WAITING_S = 0.1
 """How long messages pile up before a node returns `at-once`: a few heartbeats, and a fraction of an election."""
 LATE_S, LATE_RETURNS = 12.0, 2
 """How long a node is down before it returns `late`, and how often in a scenario. Peers often give up after 10 s."""
+UNUSED_DISK = "the server has written nothing to its data disk"
 
 
 def possible(session: ClusterControl, kind: Kind) -> str | None:
@@ -98,7 +99,7 @@ class ConditionedNemesis(ManualNemesis):
         if any(map(active.busy_disk, names)):
             return False
         if not (is_used := any(map(active.admin.has_used_disk, names))):
-            self._conditions.skip(condition, "the server has written nothing to its data disk")
+            self._conditions.skip(condition, UNUSED_DISK)
         return is_used
 
     def confirm(self, injected: InjectedFault, *arguments: float, **keywords: float) -> InjectedFault:
@@ -154,14 +155,19 @@ class ConditionedNemesis(ManualNemesis):
             self._last_for(outage, LATE_S)
             self._conditions.applied(name, f"with nodes that return after {LATE_S:g} s")
         if self._replaced.get(outage) == "hung":
-            self._last_for(outage, session.usual_election_s())
+            self._last_for(outage, max(session.elections_s, default=self._test.plan.system.election_s or 1.0))
             if (kill := self._kill_hung(outage)) is None:
                 return
             outage = kill
-        if name == "at-once" and len(outage.targets) < len(session.nodes):
+        if name == "at-once" and len(outage.targets) < len(session.nodes) and not self._is_cut_off(outage):
             self._return_to_messages(outage)
         else:
             super().heal(outage)
+
+    def _is_cut_off(self, outage: InjectedFault) -> bool:
+        """Return whether the scenario has cut these nodes off, so that no message can reach them."""
+        cuts = (each for each in self.active if each.step.fault.word == "partition")
+        return any(set(each.targets) == set(outage.targets) for each in cuts)
 
     def _last_for(self, outage: InjectedFault, seconds: float) -> None:
         since_s = self._began_s.get(outage, self._waiter.now_s())
