@@ -43,9 +43,9 @@ FEW = ("installed-snapshot", "restart:snapshot", "second-term")
 ALL = (*FEW, "new-leader", "old-leader:cut-off", "broken-transfer", "follower/paused/snapshot/few/plain/leads")
 
 
-def play(tmp_path, server, scenarios, disk="fuse", **options):
+def play(tmp_path, server, scenarios, disk="fuse", seed=1, **options):
     system = str(PLANTED / server / "system.toml") if (PLANTED / server).is_dir() else server
-    config = RunConfig(seed=1, system=system, nodes=3, backend="local", disk=disk, faults=scenarios, options=options)
+    config = RunConfig(seed=seed, system=system, nodes=3, backend="local", disk=disk, faults=scenarios, options=options)
     finished = run(config, tmp_path)
     assert finished.verdict.valid is not False, finished.verdict.anomalies
     evidence = Evidence(finished.folder, json.loads((finished.folder / "run.json").read_text()))
@@ -82,18 +82,26 @@ def logged(evidence, node, scenario):
     ],
 )
 def test_the_logs_confirm_each_event(tmp_path, server, scenarios, options):
-    evidence, played = play(tmp_path, server, scenarios, **options)
     confirmed = set()
-    for scenario in filter(is_reached, played):
-        for line in (line for line in scenario.lines if line.value["phase"] == "inject"):
-            kinds = [kind for event, kind in CLAIMS.items() if re.search(event, line.detail["event"])]
-            for kind in set(kinds) & LOGGED[server].keys():
-                assert LOGGED[server][kind] in logged(evidence, line.detail["node"], scenario), (scenario.name, kind)
-                confirmed.add(kind)
-                if (scenario.name, kind) == ("installed-snapshot", "installed"):
-                    assert line.detail["is_late"], "it is only proved when the node has caught up"
-    if not confirmed >= {"installed", "saved", "elected"}:
-        raise Inconclusive(f"only {confirmed}: {[each.skipped for each in played]}")
+    for seed in range(1, 5):  # a server's own snapshot may come at the wrong time
+        evidence, played = play(tmp_path, server, scenarios, seed=seed, **options)
+        for scenario in filter(is_reached, played):
+            confirmed.update(confirm_events(server, evidence, scenario))
+        if confirmed >= {"installed", "saved", "elected"}:
+            return
+        scenarios = tuple(each.name for each in played if not is_reached(each)) or scenarios
+    raise Inconclusive(f"only {confirmed}: {[each.skipped for each in played]}")
+
+
+def confirm_events(server, evidence, scenario):
+    """Yield the kinds of events that the scenario has claimed; each must be in its node's log."""
+    for line in (line for line in scenario.lines if line.value["phase"] == "inject"):
+        kinds = [kind for event, kind in CLAIMS.items() if re.search(event, line.detail["event"])]
+        for kind in set(kinds) & LOGGED[server].keys():
+            assert LOGGED[server][kind] in logged(evidence, line.detail["node"], scenario), (scenario.name, kind)
+            if (scenario.name, kind) == ("installed-snapshot", "installed"):
+                assert line.detail["is_late"], "it is only proved when the node has caught up"
+            yield kind
 
 
 @pytest.mark.parametrize(
