@@ -15,6 +15,7 @@ from retry import expect_exit
 
 from capsize.cluster.backends.run_manifest import ProcessIdentity, run_manifests
 from capsize.config import DEFAULT, DEFAULT_RUNS
+from capsize.nemesis.condition_tests import DEFAULT_TESTS
 from capsize.nemesis.scenario import SCENARIOS
 
 pytestmark = pytest.mark.realtime
@@ -58,7 +59,7 @@ def test_the_clean_raft_is_valid_and_every_test_has_its_turn(backend: str, tmp_p
     result, progress = run(backend, tmp_path, "--seed", "7", expect=0)
     assert result["valid"] is True
     tests = rows_in(tmp_path)
-    assert {name.partition("#")[0] for name in tests} == {*SCENARIOS, "random", "aged"}
+    assert {name.partition("#")[0] for name in tests} == {*SCENARIOS, *DEFAULT_TESTS, "random", "aged"}
     assert {test["result"] for test in tests.values()} <= {"passed", "played", "missed", "skipped"}
     folders = [test["folder"] for test in tests.values() if test["folder"]]
     assert len(set(folders)) == len(folders)

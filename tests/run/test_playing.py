@@ -1,3 +1,4 @@
+import shutil
 from pathlib import Path
 
 import pytest
@@ -41,7 +42,9 @@ def test_the_history_of_a_lost_worker_is_checked(tmp_path, bugs, result):
 @pytest.mark.slow
 @pytest.mark.realtime
 def test_a_test_is_skipped_if_the_server_does_not_take_its_workload(tmp_path, capsys):
-    pebble = Path(__file__).parents[2] / "examples" / "pebble" / "pebble.toml"
+    copy = shutil.copytree(Path(__file__).parents[2] / "examples" / "pebble", tmp_path / "pebble")
+    pebble, client = copy / "pebble.toml", copy / "pebble_client.py"
+    client.write_text(client.read_text().replace("not in WORDS:", "not in WORDS or len(json.dumps(asked)) > 400:"))
     invoke(["run", "--system", str(pebble), "--backend", "local", "-k", "large-snapshot", "--store", str(tmp_path)])
     assert "needs the workload large" in "".join(capsys.readouterr())
 

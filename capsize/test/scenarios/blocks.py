@@ -72,8 +72,9 @@ def block[Owner: HasBlocks, **P, T](
 
 def scenario_line() -> str:
     """Return the file and line of the scenario or test that has called into the session, as "mine.py:12"."""
+    session_folders = (Path(__file__).parent, Path(__file__).parent / "conditions")
     for frame in reversed(traceback.extract_stack()):
-        if Path(frame.filename).parent != Path(__file__).parent and Path(frame.filename).name != "contextlib.py":
+        if Path(frame.filename).parent not in session_folders and Path(frame.filename).name != "contextlib.py":
             return f"{Path(frame.filename).name}:{frame.lineno}"
     return "?"
 
