@@ -16,7 +16,7 @@ DEFAULT_TESTS: tuple[str, ...] = (
     "lagging-follower+large",
     "old-leader:cut-off+first+slow-disks",
     "old-leader:cut-off+large+last",
-    "lost-tail+past+stopped+at-once",
+    "lost-tail+past+stopped",
     "lost-tail+text+unpowered+late+slow-disks",
     "lost-tail+hung",
     "restart:snapshot+past+first+hung",

@@ -44,7 +44,16 @@ CONDITIONS: Mapping[str, Condition] = {
         Condition("unpowered", "down", "with power losses", _WITH_RESTARTS, ("power-loss",)),
         Condition("hung", "down", "with nodes that hang", _WITH_RESTARTS, ("pause-process",)),
         Condition(
-            "at-once", "return", "with nodes that return at once, to waiting messages", _WITH_RESTARTS, ("partition",)
+            "at-once",
+            "return",
+            "with nodes that return at once, to waiting messages",
+            (
+                "elections",
+                "persistence",
+                "members",
+                "snapshots",
+            ),  # the tests of replication restart nodes that are cut off
+            ("partition",),
         ),
         Condition("late", "return", "with nodes that return late", _WITH_RESTARTS),
         Condition("slow-disks", "disks", "on slow disks", EVERY_AREA, ("slow-disk:fsync",)),
