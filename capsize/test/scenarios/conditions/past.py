@@ -135,12 +135,12 @@ class Past:
     def _record(self) -> None:
         session = self._session
         status, voters = session.status(session.leader()), len(session.voters())
-        deeds = {"led": self._led, "stopped cleanly": self._stopped, "took a snapshot": self._with_snapshot}
-        every = [deed for deed, nodes in deeds.items() if len(nodes) >= voters]
+        steps = {"led": self._led, "stopped cleanly": self._stopped, "took a snapshot": self._with_snapshot}
+        every = [step for step, nodes in steps.items() if len(nodes) >= voters]
         done = [f"each node {joined(every)}"] if every else []
         done += [
-            f"{joined(sorted(session.names_of(nodes)))} {deed}"
-            for deed, nodes in deeds.items()
+            f"{joined(sorted(session.names_of(nodes)))} {step}"
+            for step, nodes in steps.items()
             if 0 < len(nodes) < voters
         ]
         ends = {"term": status.term, "index": status.last_index or progress_of(status)}
