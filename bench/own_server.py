@@ -5,7 +5,7 @@
     python bench/own_server.py raftkv --figures FILE --campaign      # and the rest of a default campaign
     python bench/own_server.py raftkv --figures FILE --control 6     # six default runs of the server without a bug
     python bench/own_server.py raftkv --figures FILE --table         # only print what FILE holds
-    python bench/own_server.py raftkv --figures FILE --set second    # the second (or third) set of bugs, not the first
+    python bench/own_server.py raftkv --figures FILE --set second    # a later set of bugs, not the first
     python bench/own_server.py raftkv --figures FILE --liveness-of FIRST --without election_s
 
 Each run adds a line to FILE, so the same command continues after an interruption. A bug counts as found if a run is
@@ -38,6 +38,7 @@ PLANTED = Path(__file__).resolve().parent.parent / "bench" / "planted"
 SERVERS = ("raftkv", "hashikv")
 WITH_CLASS = ("leased", "brook")
 """These have a Spec class, and run with three nodes."""
+SETS = ("first", "second", "third", "fourth")
 NO_BUG = "none"
 NOT_FOUND, NOT_MEASURED = "not found", "not measured"
 
@@ -157,7 +158,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("server", choices=(*SERVERS, *WITH_CLASS))
     parser.add_argument("--figures", type=Path, required=True, metavar="FILE")
-    parser.add_argument("--set", choices=("first", "second", "third"), default="first", help="which bugs to measure")
+    parser.add_argument("--set", choices=SETS, default="first", help="which bugs to measure")
     parser.add_argument("--campaign", action="store_true")
     parser.add_argument("--control", type=int, default=0, metavar="RUNS")
     parser.add_argument("--table", action="store_true")

@@ -3,11 +3,13 @@
     python bench/run_cost.py OTHER/bin/python --system hashikv --figures FILE
     python bench/run_cost.py OTHER/bin/python --system etcd --figures FILE --backend docker --workers 1
 
-Both releases make the default run of a server without bugs, one after the other. This one plays only the scenarios that
-the other one has. The CPU time is that of the whole machine, so it includes the servers and their containers.
+Both releases make the default run of a server without bugs, one after the other. This one plays only the tests that
+the other one has; with `--all-tests`, it then also makes its whole default run. The CPU time is that of the whole
+machine, so it includes the servers and their containers.
 """
 
 import argparse
+import itertools
 import json
 import os
 import subprocess
@@ -21,7 +23,6 @@ from other_load import OtherLoad, add_row
 from sound_systems import SYSTEMS
 
 from capsize.machine import Machine
-from capsize.nemesis.scenario import SCENARIOS
 from capsize.test.origin.provenance import commit
 
 LIMIT_S = 1200
@@ -34,19 +35,21 @@ def ask(python: str, *words: str) -> dict[str, Any]:
     return json.loads(subprocess.run(argv, stdout=subprocess.PIPE, cwd=elsewhere, timeout=LIMIT_S, check=False).stdout)
 
 
-def measure(python: str, *words: str) -> dict[str, Any]:
-    """Make one run, and return its verdict, its times, and how many scenarios it reached and left."""
+def measure(python: str, *words: str) -> tuple[dict[str, Any], list[str]]:
+    """Make one run; return its verdict, times and counts, and the names of its tests."""
     machine = Machine()
     began_s, busy_s = time.monotonic(), machine.busy_s()
     answer = ask(python, *words)
     scenarios = answer["figures"]["scenarios"]
-    return {
+    figures = {
         "valid": answer["valid"],
         "seconds": round(time.monotonic() - began_s, 1),
         "cpu_s": round(machine.busy_s() - busy_s, 1),
         "reached": len(scenarios["reached"]),
         "left": len(scenarios["left"]),
+        "tests": len(answer["tests"]),
     }
+    return figures, [test["name"] for test in answer["tests"]]
 
 
 def main() -> int:
@@ -56,21 +59,21 @@ def main() -> int:
     parser.add_argument("--system", choices=SYSTEMS, default="hashikv")
     parser.add_argument("--backend", default="local")
     parser.add_argument("--workers", nargs="+", default=["auto"], help="this release makes one run with each")
+    parser.add_argument("--all-tests", action="store_true")
     parser.add_argument("--figures", type=Path, required=True, metavar="FILE")
     parser.add_argument("--store", type=Path, help="keep the runs in this folder")
     asked = parser.parse_args()
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
-    known = {each["name"] for each in ask(asked.python, "list", "scenarios", "--backend=local")["scenarios"]}
-    newer = f"--skip-faults={','.join(name for name in SCENARIOS if name not in known)}"
     with tempfile.TemporaryDirectory(prefix="capsize-cost-") as folder:
         run = ["run", "--quiet", f"--system={SYSTEMS[asked.system].system}", f"--backend={asked.backend}", "--seed=1"]
         run.append(f"--store={Path(asked.store or folder).absolute()}")
         for python in (asked.python, sys.executable):  # a first run also builds the server, and compiles capsize
             ask(python, *run, "--faults=none", "--time-limit=1")
         with OtherLoad() as load:
-            other = measure(asked.python, *run)
-            for workers in asked.workers:
-                this = measure(sys.executable, *run, newer, f"--workers={workers}")
+            other, names = measure(asked.python, *run)
+            selections = [[f"-k{name}" for name in names], *([[]] if asked.all_tests else [])]
+            for selection, workers in itertools.product(selections, asked.workers):
+                this, _ = measure(sys.executable, *run, *selection, f"--workers={workers}")
                 ratios = {key: round(this[key] / other[key], 2) for key in ("seconds", "cpu_s")}
                 row = {"system": asked.system, "backend": asked.backend, "workers": workers, "commit": commit()}
                 row = load.stamp({**row, "other": other, "this": this, "ratios": ratios})
