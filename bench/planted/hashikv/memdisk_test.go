@@ -15,6 +15,7 @@ type memDisk struct {
 	prefix string        // Create and Sync wait for gate on names that begin with it
 	gate   chan struct{} // nil unless stalled
 	full   bool          // the next Write stores half of its bytes and fails
+	fullAt string        // full holds for names that begin with it
 }
 
 type memFile struct {
@@ -32,10 +33,12 @@ func (d *memDisk) stall(prefix string) {
 	d.prefix, d.gate = prefix, make(chan struct{})
 }
 
-func (d *memDisk) failNextWrite() {
+func (d *memDisk) failNextWrite() { d.failNextWriteTo("") }
+
+func (d *memDisk) failNextWriteTo(prefix string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.full = true
+	d.full, d.fullAt = true, prefix
 }
 
 func (d *memDisk) resume() {
@@ -105,7 +108,7 @@ func (d *memDisk) Rename(from, to string) error {
 func (f *memFile) Write(p []byte) (int, error) {
 	f.disk.mu.Lock()
 	defer f.disk.mu.Unlock()
-	if f.disk.full {
+	if f.disk.full && strings.HasPrefix(f.name, f.disk.fullAt) {
 		f.disk.full = false
 		f.data = append(f.data, p[:len(p)/2]...)
 		return len(p) / 2, syscall.ENOSPC

@@ -365,6 +365,78 @@ var scenarios = map[Bug]scenario{
 		time.Sleep(30 * time.Second)
 		return c.do(1, write("new")).Code
 	}},
+
+	bugFourth1: {"new", "old", func(c *cluster) string {
+		c.must(1, write("old"))
+		settle()
+		for id := uint64(1); id <= 3; id++ {
+			c.must(id, takeSnapshot)
+		}
+		c.must(1, write("new"))
+		c.cutPower(1, 2, 3)
+		c.start(1, 2, 3)
+		return c.read(1)
+	}},
+
+	// A read has its index, and waits at node 3 when the snapshot arrives.
+	bugFourth2: {"new", codeNotFound, func(c *cluster) string {
+		c.must(1, write("old"))
+		settle()
+		c.leaveBehind(write("new"))
+		c.set(faults{refuse: func(m *pb.Message) bool { return m.GetType() == pb.MsgSnap }})
+		time.AfterFunc(time.Second, func() { c.set(faults{}) })
+		return c.read(3)
+	}},
+
+	// Node 4 replaces node 2. Node 3 restarts, and forms a majority with node 2.
+	bugFourth3: {codeUnknown, "old", func(c *cluster) string {
+		c.start(4)
+		c.must(1, Command{Op: "add", Node: 4, Addr: addr(4)})
+		settle()
+		c.must(1, Command{Op: "remove", Node: 2})
+		c.must(1, write("old"))
+		settle()
+		c.kill(3)
+		cutOff := func(id uint64) bool { return id == 2 || id == 3 }
+		c.set(faults{drop: func(m *pb.Message) bool { return cutOff(m.GetFrom()) != cutOff(m.GetTo()) }})
+		c.start(3)
+		c.must(1, write("new"))
+		return c.read(3)
+	}},
+
+	// Node 3 dies after the first chunk, or with the bug off after the whole snapshot.
+	bugFourth4: {"new", codeUnknown, func(c *cluster) string {
+		c.leaveBehind(write("new"))
+		c.set(faults{served: func(to uint64, path string) {
+			if n, _ := c.get(3); n != nil && to == 3 && path == "/chunk" {
+				n.Stop()
+			}
+		}})
+		time.Sleep(time.Second)
+		c.kill(3)
+		c.set(faults{})
+		c.start(3)
+		time.Sleep(30 * time.Second)
+		return c.read(3)
+	}},
+
+	// Node 3 dies when it has stored the commit index, but not the effect of the write.
+	bugFourth5: {"new", "old", func(c *cluster) string {
+		c.must(1, write("old"))
+		settle()
+		c.set(faults{write: func(id uint64, name string) error {
+			if id == 3 && name == "data" {
+				return errors.New("killed")
+			}
+			return nil
+		}})
+		c.must(1, write("new"))
+		settle()
+		c.kill(3)
+		c.set(faults{})
+		c.start(3)
+		return c.read(3)
+	}},
 }
 
 func TestSeveralBugsCanBeOn(t *testing.T) {
