@@ -4,7 +4,8 @@ Sound servers show each of these for a moment. A status is not read at one insta
 applied, and an entry may be committed before this node has written it. Some servers count only commands as applied, so
 that their applied index never reaches the others. Some, such as etcd, do not move it when they install a snapshot. A
 follower of hashicorp/raft may install a snapshot that is older than its own, and applies the later entries again only
-with the next commit. So each rule needs answers over some time, and what a sound server might still show is a note.
+when it learns of the next commit. Its leader may back off for 10 s before that, or send the snapshot again and again.
+So each rule needs answers over some time, and what a sound server might still show is a note.
 """
 
 from bisect import bisect_right
@@ -75,7 +76,7 @@ class Positions:
                 before = JsonObject.of(first.line).child("before").whole("applied_index")
                 if before is None or self._roster.may_have_restarted(first.node, first.last_call_ns, first.time_ns):
                     continue
-                last = next((each for each in below[number:] if self._stayed_in_spite_of_commits(first, each)), first)
+                last = self._confirm_fall(first, below[number:]) or first
                 because = (
                     f"{first.node}'s applied index fell from {before:,} to {_index(first, 'applied'):,} at "
                     f"{seconds(first.time_ns)}, although its snapshot reaches to {_index(first, 'base'):,}.",
@@ -88,10 +89,24 @@ class Positions:
             if below and _index(below[0], "applied") < _index(below[-1], "applied") < _index(below[0], "base"):
                 yield from self._applies_below_snapshot(below[0], below[-1])
 
+    def _confirm_fall(self, first: Status, below: Sequence[Status]) -> Status | None:
+        """Return the answer by which the node had to be back at its snapshot; None if there is none.
+
+        A node has the shorter limit once it has learned of a further commit beyond its snapshot. Until then it may be
+        waiting for a message, and gets as long as after the last heal.
+        """
+        known = max(_index(first, "commit"), _index(first, "base"))
+        informed = next((each for each in below if _index(each, "commit") > known), None)
+        for last in below:
+            is_late = _apart(first, last, max(LASTING_NS, ns(self._limits.silence_s)))
+            is_late = is_late or (informed is not None and _apart(informed, last, LASTING_NS))
+            if is_late and self._stayed_in_spite_of_commits(first, last):
+                return last
+        return None
+
     def _stayed_in_spite_of_commits(self, first: Status, last: Status) -> bool:
         return (
-            _apart(first, last, LASTING_NS)
-            and self._others_went_on(first, last)
+            self._others_went_on(first, last)
             and not faults_between(self._faults, first.call_ns, last.time_ns)
             and self._could_work(first, last)
         )

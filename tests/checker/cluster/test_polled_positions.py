@@ -74,7 +74,8 @@ def test_a_term_must_not_fall_in_a_running_process(parts, expected):
 # -- below the snapshot ----------------------------------------------------------------------------------------------
 AT_90 = says(1, applied=90, base=50)
 FALLS = says(2, applied=40, base=50, before={"applied_index": 90})
-STAYS, GOES_ON = says(8, applied=42, base=50), says(5, node="n2", applied=99)
+STAYS = [*says(3, applied=41, commit=95, base=50), *says(9, applied=42, commit=99, base=50)]
+GOES_ON = says(5, node="n2", applied=99)
 
 
 @pytest.mark.parametrize(
@@ -94,6 +95,18 @@ STAYS, GOES_ON = says(8, applied=42, base=50), says(5, node="n2", applied=99)
 )
 def test_the_applied_index_must_not_fall_below_the_snapshot(parts, expected):
     assert found(*parts) == expected
+
+
+@pytest.mark.parametrize(
+    ("until_s", "applied", "is_anomaly"),
+    [(22, 99, False), (12, 40, False), (33, 40, True)],
+    ids=["back", "late", "never"],
+)
+def test_a_node_with_an_older_snapshot_may_wait_for_a_leader_that_backs_off(until_s, applied, is_anomaly):
+    installs = says(2, applied=40, commit=90, base=50, before={"applied_index": 90})
+    waits = each_second(3, until_s, applied=40, commit=90, base=50)
+    names = found(AT_90, installs, waits, GOES_ON, says(until_s + 1, applied=applied, commit=99, base=50))
+    assert "applied-below-snapshot" in names if is_anomaly else set(names) == {"note"}
 
 
 # -- behind the commit index -----------------------------------------------------------------------------------------
