@@ -15,6 +15,8 @@ from capsize.analysis.ignoring import DID_NOT_RECOVER, Ignored, finding_name, na
 from capsize.analysis.scenario_checklist import PROBLEM
 from capsize.analysis.scenario_results import Outcome, Unplayed, describe_lack, results_of
 from capsize.checker.cluster.expectations import IN_TIME
+from capsize.checker.liveness.progress import NAME as PROGRESS
+from capsize.checker.liveness.progress import QUOTA
 from capsize.checker.liveness.stall import STALLS
 from capsize.config import RunConfig
 from capsize.diagnosis.root_cause import find_root_cause, first_sentence
@@ -41,6 +43,7 @@ from capsize.test.output.results import write_reports
 from capsize.test.plan.facts import workload_of
 from capsize.test.plan.planner import ClusterFactory, create_cluster
 from capsize.test.runner import Finished, run
+from capsize.test.scenarios.conditions import size
 from capsize.text.formatting import count
 from capsize.text.joining import joined
 from capsize.text.progress_lines import SharedLine, WarningLine
@@ -149,6 +152,9 @@ def _result_of(test: Test, finished: Finished, ignore: Sequence[str]) -> TestRes
             return replace(played, scenario=scenario, is_before_faults=_is_before_faults(verdict, finished.folder))
     if finished.interrupted:
         return TestResult(Result.LEFT, f"it was interrupted by {finished.interrupted}")
+    if (quota := _quota_reason(verdict)) is not None:
+        code = 0 if test.setup.is_chosen else verdict.exit_code
+        return TestResult(Result.SKIPPED, quota, code, skipped_conditions={size.NAME: quota})
     is_missed = bool(scenarios) and all(each.outcome == Outcome.MISSED for each in scenarios)
     if is_missed and (verdict.valid is True or _doubts_only_load(verdict)):
         result = Result.SKIPPED if all(each.unplayed == Unplayed.IMPOSSIBLE for each in scenarios) else Result.MISSED
@@ -197,6 +203,13 @@ def failure_of(verdict: Verdict, ignored: Ignored) -> TestResult:
         aliases=names_of(*verdict.anomalies),
         is_stall=bool(ignored.left) and all(each.name in STALLS or IN_TIME in each.details for each in left),
     )
+
+
+def _quota_reason(verdict: Verdict) -> str | None:
+    """Return why the server may be too small for the large values; None if the test has other doubts about safety."""
+    if any(verdict.axes[axis].valid is not True for axis in (Axis.SAFETY, Axis.HARNESS) if axis in verdict.axes):
+        return None
+    return JsonObject.of(verdict.figures.get(PROGRESS)).text(QUOTA) or None
 
 
 def _doubts_only_load(verdict: Verdict) -> bool:

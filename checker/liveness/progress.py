@@ -24,6 +24,7 @@ from capsize.checker.explain.stalls import as_anomaly, as_note, headline
 from capsize.checker.liveness import limits
 from capsize.checker.liveness.after_heal import LastChecks
 from capsize.checker.liveness.during_load import Gaps
+from capsize.checker.liveness.quota import MAY_BE_FULL, quota_refusal
 from capsize.checker.liveness.service import MODE, STALLED, CheckedStall, Service
 from capsize.checker.liveness.stall import READS_STALLED, Stall
 from capsize.checker.liveness.unchecked import find_unchecked
@@ -35,6 +36,8 @@ from capsize.history.verdict import Axis, Finding, Verdict
 NAME = "progress"
 OPEN_STALL = "has_open_stall"
 """The figure of a run with a stall that is neither proved nor allowed."""
+QUOTA = "quota"
+"""The figure of a run in which a quota may explain every open stall: the reason, with the server's error."""
 SUBJECT = attrgetter("name", "operation", "key", "group")
 SAME_TIME = 0.9
 """Nodes stalled together if their stalls share this part of the shortest one."""
@@ -52,7 +55,7 @@ def check_progress(
     ]
     service, lasts = services[0], [LastChecks(each) for each in services]
     checked = [
-        _with_group(stall, each.timeline)
+        _with_group(_with_quota(stall, each), each.timeline)
         for each, last in zip(services, lasts, strict=True)
         for stall in (*Gaps(each).stalls(), *last.stalls())
     ]
@@ -80,12 +83,22 @@ def check_progress(
     }
     if has_open_stall and not anomalies:
         figures[OPEN_STALL] = True
+    open_stalls = [each for each in checked if each.outcome == "open"]
+    if open_stalls and all(each.may_be_full for each in open_stalls):
+        figures[QUOTA] = open_stalls[0].doubt
     if unchecked := find_unchecked(services, lasts[0]):
         figures["unchecked"] = unchecked
     probes = [probe for each in services for probe in (*each.writes.probes, *each.reads.probes, *each.key_probes)]
     if slow_s := [probe.slow_s for probe in probes if probe.slow_s is not None]:
         figures["slowest_probe_s"] = max(slow_s)
     return Verdict(NAME, {Axis.LIVENESS: finding}, anomalies, figures)
+
+
+def _with_quota(checked: CheckedStall, service: Service) -> CheckedStall:
+    """Leave a stall open if a quota may explain it."""
+    if checked.outcome == "allowed" or (error := quota_refusal(service, checked.stall)) is None:
+        return checked
+    return CheckedStall(checked.stall, "open", f"{MAY_BE_FULL}: {error}", may_be_full=True)
 
 
 def _with_group(checked: CheckedStall, timeline: Timeline) -> CheckedStall:

@@ -15,7 +15,7 @@ from capsize.history.json_object import JsonObject
 
 WRITE_PROBE, READ_PROBE, KEY_PROBE = "write-probe", "read-probe", "key-probe"
 MIN_PROBES = 2
-"""A node has been tried if so many probes failed."""
+"""A node has been tried if this many probes failed."""
 UNSENT, MAY_BE_REFUSED = "unsent", "may-be-refused"
 """Why a failed probe proves nothing: its client program did not start, or its object may have had a reason."""
 Mask = np.ndarray[Any, np.dtype[np.bool_]]
@@ -43,6 +43,10 @@ class Probe:
     """`UNSENT` or `MAY_BE_REFUSED`."""
     assumes: str | None = None
     """The `Assumption` without which its failure would have a doubt."""
+    not_leader: bool = False
+    """Whether the node answered that it does not lead."""
+    refused: bool = False
+    """Whether the node answered a change with another error, and did not time out. Only known with large values."""
 
     @classmethod
     def of(cls, line: Line) -> Probe:

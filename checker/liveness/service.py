@@ -43,6 +43,8 @@ class CheckedStall:
     outcome: Literal["proved", "open", "allowed"]
     doubt: str | None = None
     """Why it is open."""
+    may_be_full: bool = False
+    """Whether it is open because large values may have used up a quota."""
 
 
 class Service:

@@ -5,6 +5,7 @@ from collections.abc import Collection, Mapping
 from typing import Any
 
 from capsize.checker.cluster.trouble import STARVED_CPUS, trouble_between
+from capsize.history.cluster.node_status import integer
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.json_object import JsonObject
 
@@ -56,6 +57,18 @@ class Vitals:
                     applied[node] = index
             ahead = max(applied.values(), default=0)
         return last_ns
+
+    def stayed_behind(self, nodes: Collection[str]) -> bool:
+        """Return whether one of these nodes never reached an index that another node had at the first measurement."""
+        for name in ("commit_index", "applied_index"):
+            indexes = {
+                node: [index for _, status in self.answers(node) if (index := integer(status.get(name))) is not None]
+                for node in self.standing
+            }
+            goal = max((each[0] for each in indexes.values() if each), default=0)
+            if any(max(indexes.get(node, ()), default=goal) < goal for node in nodes):
+                return True
+        return False
 
     @property
     def slowdown(self) -> float:

@@ -2,18 +2,22 @@ import shutil
 from pathlib import Path
 
 import pytest
-from fake_cluster import World, cluster_of
+from again import expect_same_verdict
+from fake_cluster import FakeClient, FakeSystem, World, cluster_of
 
 from capsize.analysis.ignoring import Ignored
 from capsize.checker.cluster.expectations import check_expectations
 from capsize.cli import invoke
 from capsize.cluster.backends.run_manifest import ProcessIdentity
 from capsize.config import RunConfig
+from capsize.errors import DefiniteError
 from capsize.history import store
 from capsize.history.cluster.timeline import Timeline
 from capsize.run.listing import Listing
 from capsize.run.playing import PlayTest, failure_of
+from capsize.run.test import Test
 from capsize.test.plan.planner import CreatedCluster
+from capsize.test.plan.setup import Setup
 
 
 @pytest.mark.parametrize("in_time", [False, True])
@@ -37,6 +41,40 @@ def test_the_history_of_a_lost_worker_is_checked(tmp_path, bugs, result):
     played = task.salvage(test, str(ProcessIdentity.this()), "it was lost")
     assert (played.result, played.is_lost) == (result, result == "unknown")
     assert task.salvage(test, "another worker", "it was lost").is_lost
+
+
+class Quick(FakeSystem):
+    election_s = 0.5
+
+
+@pytest.mark.slow
+@pytest.mark.realtime
+@pytest.mark.parametrize(("error", "result"), [(DefiniteError, "skipped"), (TimeoutError, "failed")])
+def test_a_test_is_skipped_if_large_values_use_up_a_quota(tmp_path, monkeypatch, error, result):
+    world, apply, used = World(3), FakeClient._apply, []
+
+    def apply_within_quota(client, op):
+        if op.f != "read" and sum(used) > 8 << 20:
+            raise error("out of space")
+        used.append(len(str(op.value)))
+        return apply(client, op)
+
+    monkeypatch.setattr(FakeClient, "_apply", apply_within_quota)
+    monkeypatch.setattr("capsize.checker.liveness.limits.BYTES_PER_S", 1 << 30)
+    task = PlayTest(tmp_path, open_backend=lambda plan, _: CreatedCluster(cluster_of(world, plan.system), "a fake"))
+    config = RunConfig(
+        seed=7,
+        system=f"{__file__}:Quick",
+        nodes=3,
+        faults=("lagging-follower",),
+        conditions="large",
+        recovery_timeout_s=5.0,
+    )
+    played = task.execute(Test("large", config, Setup(is_chosen=True)))
+    assert (played.result, played.exit_code) == (result, int(result == "failed")), played.reason
+    if result == "skipped":
+        assert "quota of the server: out of space" in played.skipped_conditions["large"]
+        expect_same_verdict(played.finished.folder)
 
 
 @pytest.mark.slow

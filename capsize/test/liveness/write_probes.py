@@ -44,6 +44,8 @@ from capsize.waiter import IDLE, Waiter
 log = logging.getLogger(__name__)
 
 PROBE_TIMEOUT_S = 2.0
+PROMPT_S = 0.5
+"""A server that answers sooner has not waited for a commit in vain."""
 RETRY_S = 0.4
 """The pause after a failed probe: a new client may be a new process, which takes CPU time from the nodes."""
 BURN_S, VITALS_PAUSE_S = 0.3, 1.5
@@ -93,6 +95,13 @@ def _is_about_node(sent: Answer) -> bool:
 
 def _has_broken(sent: Answer) -> bool:
     return sent.raised is not None and is_client_bug(sent.raised)
+
+
+def _is_error_reply(sent: Answer) -> bool:
+    """Return whether the node refused a request, or answered at once with an error that leaves the outcome unknown."""
+    if sent.outcome != "info" or _has_broken(sent) or isinstance(sent.raised, ConnectionError | TimeoutError):
+        return sent.is_refused
+    return sent.took_s < PROMPT_S
 
 
 class Failure(NamedTuple):
@@ -339,6 +348,8 @@ class Probes:
             value["not_leader"] = sent.is_not_leader
         elif _has_broken(sent):
             value["broke"] = True
+        if self.limits.large_bytes and sent.op.f not in self._read_kinds and _is_error_reply(sent):
+            value["refused"] = True
         value["outcome"] = outcome
         if duty.f is not None:
             self.record(KEY_PROBE, {**value, "duty": duty.to_json()})
