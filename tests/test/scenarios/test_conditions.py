@@ -126,6 +126,28 @@ def test_a_server_that_ignores_sigterm_is_killed_from_then_on(tmp_path, monkeypa
 
 @pytest.mark.slow
 @pytest.mark.realtime
+@pytest.mark.parametrize(("condition", "code"), [("stopped", 1), ("stopped", -6), ("past", 2)])
+def test_an_error_during_a_clean_stop_is_no_crash(tmp_path, monkeypatch, condition, code):
+    signal = FakeNode.signal
+
+    def end_with_error(node, number):
+        node.world.code = code
+        signal(node, number)
+
+    def download(node, source, target):
+        target.mkdir(parents=True, exist_ok=True)
+        (target / "node.log").write_text("panic: closed channel\n\ngoroutine 1 [running]:\nmain.stop()\n\tmain.go:9\n")
+
+    monkeypatch.setattr(FakeNode, "signal", end_with_error)
+    monkeypatch.setattr(FakeNode, "download", download)
+    monkeypatch.setattr(outages, "LATE_S", 1.5)  # so that the poller sees the ended process
+    played = Played(tmp_path, RESTART, f"{condition},late" if condition == "stopped" else condition)
+    assert ("stop", "n2") in played.faults
+    assert played.conditions[condition].skipped is None
+
+
+@pytest.mark.slow
+@pytest.mark.realtime
 def test_a_node_whose_disk_has_a_fault_is_only_killed(tmp_path):
     body = """
         objects = session.objects(2).fill()
