@@ -64,5 +64,6 @@ def run_line(outcome: RunOutcome) -> str:
     facts = config.system, config.workload, ",".join(config.faults) or "no faults", f"seed {config.seed}"
     if run is None:
         return first_line("error", *facts, f"could not run: {outcome.error}")
-    results = ", ".join(run.record.failures()) or totals(run.record)
+    failures = dict.fromkeys(str(rows[0].failure) for rows in run.record.failures())
+    results = ", ".join(failures) or totals(run.record)
     return first_line(verdict_word(run.record), *facts, results, str(relative(run.page or run.report or run.folder)))

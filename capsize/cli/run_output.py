@@ -33,14 +33,14 @@ class RunOutput(Progress):
         super().__init__(quiet=quiet)
         self._as_json, self._command = as_json, command
         self._last_line: str | None = None
-        self._shown: set[str | None] = set()
+        self._shown: set[object] = set()
         """The kinds of failures that have had their screen."""
         self._has_listed_tests = not quiet and not can_redraw() and _is_one_stream()
         """Whether the progress has a line for each test, right above the verdict."""
 
     def test_failed(self, row: ResultRow, test: Finished) -> None:
-        if not self._as_json and row.failure not in self._shown:
-            self._shown.add(row.failure)
+        if not self._as_json and row.failure_key not in self._shown:
+            self._shown.add(row.failure_key)
             notes = [*wrapped("  test    ", row.name), *wrapped("  rule    ", row.rule or "")]
             notes += wrapped("  ignored ", str(row.anomaly) if row.result == Result.IGNORED else "")
             self.answer_and_go_on(f"{_screen(test, notes)}\n")

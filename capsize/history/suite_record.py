@@ -47,7 +47,7 @@ class ResultRow:
     """The name of its failure, as --ignore takes it."""
     known_bug: str | None = None
     rule: str | None = None
-    """The rule of Raft that its failure breaks; without a failure, the one that it tests."""
+    """The rule of Raft that the failure breaks; without a failure, the rule that the test is written for."""
     seed: int | None = None
     repeat: str | None = None
     other_tries: tuple[str, ...] = ()
@@ -57,18 +57,26 @@ class ResultRow:
     skipped_conditions: Mapping[str, Any] = field(default_factory=dict[str, Any])
     """Each condition that the server could not take, with the reason."""
     effect: str | None = None
-    """The anomaly that its report opens with, if that is what clients saw of `anomaly`."""
+    """The anomaly that the test's report opens with, if clients saw `anomaly` in that form."""
     circumstances: str | None = None
-    """Of a stall, the facts that tell it from the stalls of other bugs."""
+    """The facts that distinguish a stall from the stalls of other bugs."""
     conditions: str | None = None
     """Completes "played …"."""
 
     @property
     def failure(self) -> str | None:
-        """What went wrong. Tests with the same failure are grouped, and share a screen."""
-        if self.anomaly is not None and self.known_bug is not None:
-            return f"{self.anomaly} (the known bug {self.known_bug})"
-        return self.anomaly and " ".join(filter(None, [self.anomaly, self.circumstances]))
+        """The name of what went wrong."""
+        return self.anomaly and " ".join(filter(None, [self.anomaly, self.failure_detail]))
+
+    @property
+    def failure_detail(self) -> str | None:
+        """The words that follow the anomaly in the name of the failure."""
+        return self.circumstances if self.known_bug is None else f"(the known bug {self.known_bug})"
+
+    @property
+    def failure_key(self) -> tuple[str | None, str | None]:
+        """Tests with the same key are grouped, and share a screen. A known bug is one bug, whichever rule it breaks."""
+        return self.failure, self.rule if self.known_bug is None else None
 
     @classmethod
     def from_json(cls, row: JsonObject) -> ResultRow:
@@ -125,13 +133,13 @@ class SuiteRecord:
             return False
         return True if self.exit_code == 0 else "unknown"
 
-    def failures(self) -> dict[str, list[ResultRow]]:
-        """Return the failed tests by what went wrong. The test that gives the verdict comes first."""
-        groups: dict[str, list[ResultRow]] = {}
+    def failures(self) -> list[list[ResultRow]]:
+        """Return the failed tests in groups with the same failure. The test that gives the verdict comes first."""
+        groups: dict[object, list[ResultRow]] = {}
         for row in sorted(self.tests, key=lambda row: row.folder != self.folder):
             if row.failure is not None:
-                groups.setdefault(row.failure, []).append(row)
-        return groups
+                groups.setdefault(row.failure_key, []).append(row)
+        return list(groups.values())
 
     def write(self, root: Path) -> None:
         """Write the record into the store at `root`. Raises StoreError."""

@@ -24,7 +24,7 @@ class Opening:
     sentence: str
     rule: str | None
     circumstances: str | None
-    """What tells this stall from those of other bugs."""
+    """The facts that distinguish a stall from the stalls of other bugs."""
 
 
 def opening_of(folder: Path) -> Opening:

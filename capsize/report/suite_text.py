@@ -50,17 +50,17 @@ def headline(record: SuiteRecord) -> str:
 
 def failure_name(row: ResultRow) -> str:
     """Return what went wrong in a failed test. It begins with the anomaly that the test's screen begins with."""
-    return " and ".join(map(_with_anomaly_name, filter(None, [row.effect, row.failure])))
+    anomalies = " and ".join(map(_shown_name, filter(None, [row.effect, row.anomaly])))
+    return " ".join(filter(None, [anomalies, row.failure_detail]))
 
 
-def _with_anomaly_name(failure: str) -> str:
-    """Return a failure that begins with the id of an invariant as its screen has it.
+def _shown_name(anomaly: str) -> str:
+    """Return the name of an anomaly as its screen has it. An invariant also has its id.
 
-    >>> _with_anomaly_name("I19"), _with_anomaly_name("majority-stalled during kill")
-    ('unsafe-read (I19)', 'majority-stalled during kill')
+    >>> _shown_name("I19"), _shown_name("majority-stalled")
+    ('unsafe-read (I19)', 'majority-stalled')
     """
-    first, space, rest = failure.partition(" ")
-    return failure if anomaly_name(first) == first else f"{anomaly_name(first)} ({first}){space}{rest}"
+    return anomaly if anomaly_name(anomaly) == anomaly else f"{anomaly_name(anomaly)} ({anomaly})"
 
 
 def row_lines(row: ResultRow, max_lines: int | None = None) -> list[str]:
@@ -87,7 +87,7 @@ def suite_lines(record: SuiteRecord, root: Path, *, lists_passed: bool = True) -
             lines += row_lines(row)
             lines += [line for text in row.other_tries for line in wrapped(" " * 10, visible(text, MAX_REASON))]
     lines += untested_lines(record.tests)
-    for rows in record.failures().values():
+    for rows in record.failures():
         lines += wrapped("  failure ", f"{failure_name(rows[0])} in {', '.join(row.name for row in rows)}")
         lines.append(terminal_line(f"          {relative(root / str(rows[0].folder) / store.REPORT)}"))
     if known := dict.fromkeys(row.known_bug for row in record.tests if row.result == Result.FAILED and row.known_bug):

@@ -1,8 +1,10 @@
 """The terminal, the page of the run, the report and the issue open a failure with the same facts."""
 
 import html
+import json
 import re
 import shutil
+from dataclasses import replace
 
 import pytest
 from scripted_runs import play, record_of
@@ -11,6 +13,7 @@ from service_events import CUT, fault, judged, stalled
 from capsize.diagnosis.broken_rule import FRESH, KEEPS, SERVES, broken_rule
 from capsize.diagnosis.catalog import CATALOG
 from capsize.history import store
+from capsize.history.suite_record import Result, ResultRow
 from capsize.history.verdict import Anomaly
 from capsize.nemesis.rules import RULES, Caught, rules_of
 from capsize.report.stored_run import StoredRun
@@ -65,12 +68,31 @@ def test_stalls_under_other_faults_are_other_failures_and_each_gets_a_screen(tmp
     cut, killed = judged(CUT, stalled()), judged(fault("kill", ["n1"], 5, 20), stalled())
     verdicts = {"restart": killed, "lost-tail": cut, "second-term": cut}
     assert play(tmp_path, "run", change=lambda name, _: verdicts[name]) == 1
-    failures = {name: [row.name for row in rows] for name, rows in record_of(tmp_path).failures().items()}
+    failures = {rows[0].failure: [row.name for row in rows] for rows in record_of(tmp_path).failures()}
     assert failures == {
         "majority-stalled during kill, with a leader": ["restart"],
         "majority-stalled during partition, with a leader": ["lost-tail", "second-term"],
     }
     assert capsys.readouterr().out.count("INVALID  No write succeeded") == 2
+
+
+def test_the_same_anomaly_gets_a_screen_for_each_rule_that_it_breaks(tmp_path, capsys):
+    def after_a_kill(name, finished):
+        lines = [{"capsize": "history", "version": 1}, *fault("kill", ["n1"], 0, 1)]
+        (finished.folder / store.HISTORY).write_text("".join(f"{json.dumps(line)}\n" for line in lines))
+        return replace(finished.verdict, figures={**finished.verdict.figures, "scenarios": {"reached": [name]}})
+
+    assert play(tmp_path, "run", {"restart": ["lost-write"], "lost-tail": ["lost-write"]}, change=after_a_kill) == 1
+    first, second = (row for (row,) in record_of(tmp_path).failures())
+    assert (first.failure, second.failure) == ("lost-write", "lost-write")
+    screens = " ".join(capsys.readouterr().out.split())
+    assert first.rule != second.rule
+    assert all(f"test {row.name} rule {row.rule}" in screens for row in (first, second))
+
+
+def test_a_known_bug_is_one_failure_whichever_rule_it_breaks():
+    rows = [ResultRow(rule, Result.FAILED, anomaly="lost-write", known_bug="old", rule=rule) for rule in (FRESH, KEEPS)]
+    assert rows[0].failure_key == rows[1].failure_key
 
 
 @pytest.mark.parametrize(
