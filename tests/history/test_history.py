@@ -217,7 +217,7 @@ def test_a_damaged_history_can_be_looked_at_and_says_what_is_missing(tmp_path: P
     assert where == [f"{path.name}:{line}:" for line in (9, 10, 11, 13)]
 
 
-@pytest.mark.parametrize("head", [b"", b"{}\n", b"hello\n", b'{"capsize":"history","version":9}\n'])
+@pytest.mark.parametrize("head", [b"", b"{}\n", b"hello\n", b'{"capsize":"history","version":99}\n'])
 def test_a_file_without_the_header_is_refused(tmp_path: Path, head: bytes) -> None:
     path = tmp_path / "history.jsonl"
     path.write_bytes(head)

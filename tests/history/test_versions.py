@@ -19,7 +19,7 @@ def test_a_recorded_history_and_its_copy_state_the_version(tmp_path):
     recorder = Recorder(tmp_path / "history.jsonl", MonotonicClock())
     recorder.close()
     write_jsonl(load_history(recorder.path), copy := tmp_path / "copy.jsonl")
-    assert [json.loads(path.read_text())["version"] for path in (recorder.path, copy)] == [8, 8]
+    assert [json.loads(path.read_text())["version"] for path in (recorder.path, copy)] == [9, 9]
 
 
 def test_a_trial_states_its_version_under_any_name(tmp_path):
@@ -29,8 +29,8 @@ def test_a_trial_states_its_version_under_any_name(tmp_path):
 
 
 def test_a_newer_history_is_refused(tmp_path):
-    (tmp_path / "mine.jsonl").write_text('{"capsize":"history","version":9}\n')
-    with pytest.raises(HistoryError, match=r"version 9 is newer than this capsize reads \(8\)"):
+    (tmp_path / "mine.jsonl").write_text('{"capsize":"history","version":10}\n')
+    with pytest.raises(HistoryError, match=r"version 10 is newer than this capsize reads \(9\)"):
         load_history(tmp_path / "mine.jsonl")
 
 

@@ -15,7 +15,7 @@ LEVELS = {"list-append.json": "strict-serializable"}
 """The isolation level to ask for, where a file holds transactions."""
 REFUSED = {
     "cut.json": (":2:", "no JSON", "Expecting value", "cut", "expected a value"),
-    "newer.json": (":1:", "version 9", "newer", "8", "install"),
+    "newer.json": (":1:", "version 99", "newer", "9", "install"),
     "no-operation.log": (":1:", "no operation", "`process :type :f value`", "Jepsen"),
     "package.json": (":1:", "no 'op'", "'start'", "'end'", "'name'", "'version'"),
     "transaction.json": (":1:", "{'Swap': {'variable': 0}}", "read", "write", "dbcop"),

@@ -277,7 +277,7 @@ def test_a_failed_expectation_is_an_anomaly_with_its_line(tmp_path):
     assert (finished.verdict.valid, anomaly.name) == (False, "expectation-failed")
     assert {"file": "mine.py", "line": 4, "message": "n2 does not lead"}.items() <= anomaly.details.items()
     assert len(faults) == 1
-    assert json.loads((finished.folder / "history.jsonl").read_text().partition("\n")[0])["version"] == 8
+    assert json.loads((finished.folder / "history.jsonl").read_text().partition("\n")[0])["version"] == 9
     expect_same_verdict(finished.folder)
 
 
