@@ -25,9 +25,9 @@ class Condition:
     says: str
     """Completes "played …" and "only …"."""
     areas: tuple[Area, ...]
-    """The groups of rules that it can affect."""
+    """The groups of rules that the condition can affect."""
     faults: tuple[str, ...] = ()
-    """The faults that it cannot do without."""
+    """The faults that the condition needs."""
 
 
 _WITH_RESTARTS: tuple[Area, ...] = ("elections", "replication", "persistence", "members", "snapshots")
@@ -43,16 +43,11 @@ CONDITIONS: Mapping[str, Condition] = {
         Condition("stopped", "down", "with clean stops", _WITH_RESTARTS, ("stop",)),
         Condition("unpowered", "down", "with power losses", _WITH_RESTARTS, ("power-loss",)),
         Condition("hung", "down", "with nodes that hang", _WITH_RESTARTS, ("pause-process",)),
-        Condition(
+        Condition(  # not replication: its tests restart nodes that are cut off
             "at-once",
             "return",
             "with nodes that return at once, to waiting messages",
-            (
-                "elections",
-                "persistence",
-                "members",
-                "snapshots",
-            ),  # the tests of replication restart nodes that are cut off
+            ("elections", "persistence", "members", "snapshots"),
             ("partition",),
         ),
         Condition("late", "return", "with nodes that return late", _WITH_RESTARTS),

@@ -39,7 +39,7 @@ class TestResult(Alarms):
     unusable: tuple[str, ...] = ()
     """The workload that it was to have, if that turned out not to work with the system."""
     skipped_conditions: Mapping[str, str] = field(default_factory=dict[str, str])
-    """The conditions that it was to have but had not, each with the reason."""
+    """The conditions that the test has skipped, each with the reason."""
     lines: tuple[str, ...] = ()
     """Its warnings, and the other lines of progress that matter for the whole run."""
     alarms: tuple[str, ...] = ()

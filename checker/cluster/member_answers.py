@@ -35,7 +35,7 @@ class Vote:
     """What the lines about one node allow for its vote."""
 
     possible: set[bool] = field(default_factory=lambda: {True, False})
-    """What it can be through the answers that are certain."""
+    """The votes that the certain answers allow."""
     unanswered: set[bool] = field(default_factory=set[bool])
     """What requests with an unknown outcome have asked for."""
     pending: int = 0

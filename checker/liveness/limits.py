@@ -15,9 +15,9 @@ DEFAULT_ELECTION_S, DEFAULT_RECOVERY_S, DEFAULT_START_S = 3.0, 30.0, 30.0
 SLOWER_RESTART = 2
 """A restart may take this many times as long as the first start: the node has a log to read."""
 LAST_TRY_S = 1.0
-"""The last request before a deadline may end so much earlier."""
+"""The last request before a deadline may end this much earlier."""
 LARGE_BYTES = 32 << 20
-"""The large values of a test have at most so many bytes together."""
+"""The large values of a test have at most this many bytes together."""
 BYTES_PER_S = 3 << 20
 """How fast a node must at least receive, store or replay them."""
 PARTIAL_PARTITION, STALLED_DISK = "partial-partition", "stalled-disk"

@@ -48,7 +48,7 @@ class Tally:
     def add(
         self, node: str, outcome: Outcome, now_ns: int, op: Invocation | None, *, not_leader: bool, leads: bool = False
     ) -> None:
-        """Count a completed request; `op` is None for a probe. `leads`: the node's last status said that it leads."""
+        """Count a completed request; `op` is None for a probe. `leads`: the node's last polled role is leader."""
         with self._lock:
             if outcome != "ok":
                 self.failed_ns[node] = now_ns

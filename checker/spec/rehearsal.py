@@ -83,7 +83,7 @@ class Rehearsal:
         """By source, the kinds of ids among them."""
         self._is_free: dict[tuple[str, Path], bool] = {}
         self.answers: list[tuple[str, Any]] = []
-        """In their order, each after its operation."""
+        """The pairs of operation and answer, in their order."""
 
         with self.shared.watched():
             self._start = self._machine.start()

@@ -50,6 +50,8 @@ class StopNotes:
 
     ended_by: dict[str, str] = field(default_factory=dict[str, str])
     pid_before: dict[str, int | None] = field(default_factory=dict[str, int | None])
+    has_exited: dict[str, bool] = field(default_factory=dict[str, bool])
+    """Whether SIGTERM was enough."""
 
 
 def stop_gracefully(number: int, names: Sequence[str], active: ActiveFaults, grace_s: float) -> Errors:
@@ -60,7 +62,9 @@ def stop_gracefully(number: int, names: Sequence[str], active: ActiveFaults, gra
         began = active.waiter.now_s()
         notes.pid_before[node.name] = node.process().pid
         node.signal(SIGTERM)
-        if active.waiter.until(lambda: not node.process().alive, grace_s, "a graceful stop", every_s=0.01):
+        has_exited = active.waiter.until(lambda: not node.process().alive, grace_s, "a graceful stop", every_s=0.01)
+        notes.has_exited[node.name] = has_exited
+        if has_exited:
             notes.ended_by[node.name] = f"SIGTERM, after {active.waiter.now_s() - began:.2f} s"
         else:
             node.kill(wait_s=2.0)

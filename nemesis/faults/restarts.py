@@ -28,8 +28,10 @@ class Stop(Kill):
 
     def probe(self, plan: Plan, active: ActiveFaults) -> Probe:
         probe = super().probe(plan, active)
-        ended_by = active.notes(StopNotes).ended_by
-        return Probe(probe.holds, {**probe.seen, "ended_by": {name: ended_by.get(name) for name in plan.targets}})
+        notes = active.notes(StopNotes)
+        ended_by = {name: notes.ended_by.get(name) for name in plan.targets}
+        exited = [name for name in plan.targets if notes.has_exited.get(name)]
+        return Probe(probe.holds, {**probe.seen, "ended_by": ended_by, "exited": exited})
 
 
 @dataclass(frozen=True)

@@ -1,6 +1,8 @@
 """Finds the argument of a user's class that may carry any text: one that the class only stores and returns."""
 
+from collections.abc import Iterator
 from dataclasses import dataclass, replace
+from itertools import cycle
 from random import Random
 from typing import Any
 
@@ -36,19 +38,19 @@ def _find(definition: Definition) -> tuple[str, str] | None:
 class _Spelled(Generator):
     usual: Generator
     spelling: Spelling
-    count: list[Any]
+    forms: Iterator[Form]
 
     def generate(self, supply: Supply) -> Any:
         value = self.usual.generate(supply)
-        self.spelling.assign(None, value, FORMS[len(self.count) % len(FORMS)])
-        self.count.append(value)
+        self.spelling.assign(None, value, next(self.forms))
         return self.spelling.spell(Invocation("write", None, value))[0].value
 
 
 def _is_only_stored(definition: Definition, method: Method, name: str) -> bool:
     """Return whether a rehearsal with other texts has the same answers, and some of them show such a text."""
     spelling, usual = Spelling(()), rehearse(definition)
-    changed = replace(method, arguments={**method.arguments, name: _Spelled(method.arguments[name], spelling, [])})
+    spelled = _Spelled(method.arguments[name], spelling, cycle(FORMS))
+    changed = replace(method, arguments={**method.arguments, name: spelled})
     try:
         other = Rehearsal(
             replace(definition, methods={**definition.methods, method.name: changed}), has_text_ids=usual.has_text_ids

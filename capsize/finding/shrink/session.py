@@ -37,7 +37,7 @@ TRIES = "tries"
 """The folder of the store for the tries. It is a store of its own, so `store/latest` stays the run that is shrunk."""
 RUNS = "runs"
 SPARE_TIME = 1.5
-"""The factor on the time that a user is told to give: tries differ in their length."""
+"""The factor on the time that shrink recommends: tries differ in their length."""
 
 
 @dataclass(slots=True)

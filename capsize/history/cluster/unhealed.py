@@ -19,7 +19,7 @@ def _lasts(fault: RecordedFault) -> bool:
 
 
 def has_stayed(fault: RecordedFault) -> bool:
-    """Return whether a fault was never healed. A simulation probes no heals, so only a removal needs that."""
+    """Return whether a fault was never healed. A simulation probes no heals, so only a removal needs a probe."""
     if not _lasts(fault) or fault.healed:
         return False
     return fault.healed is False or "heal" not in fault.last or bool(fault.errors) or fault.facts.fewer_members

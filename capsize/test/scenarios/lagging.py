@@ -40,7 +40,7 @@ class Gap:
     """The indexes that the leader's snapshot may have, and that the node would not choose for one of its own."""
     marks: LogMarks | None
     entries: int
-    """It lacks at least this many entries: with an empty disk, all of them."""
+    """The node lacks at least this many entries; with an empty disk, the whole log."""
     is_compacted: bool = True
     """Whether the leader has shown a snapshot. Without one, marks that are missing prove nothing."""
     is_interrupted: bool = False

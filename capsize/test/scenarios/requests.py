@@ -51,7 +51,7 @@ class Requests:
         """The objects that get the next burst of a backlog."""
         self._unread_backlog: list[Objects] = []
         self._large_keys: list[int] = []
-        """Those of the unread backlog that still hold a large value."""
+        """The keys of the unread backlog that still hold a large value."""
         self._load_users = 0
         self._lock = threading.Lock()
 
@@ -152,7 +152,7 @@ class Requests:
         return succeeded
 
     def _shrink_backlog(self, large: LargeValues) -> None:
-        """Give all its registers but one a short value. Filling a log may cause dozens of snapshots of the state."""
+        """Give all backlog registers but one a short value. Filling a log may cause dozens of snapshots."""
         keys, self._large_keys, self._backlog = self._large_keys[1:], [], None
         large.keep_short(keys)
         for op in self._storing(keys):

@@ -47,10 +47,8 @@ def possible(session: ClusterControl, kind: Kind) -> str | None:
 
 def exit_problem(stop: InjectedFault) -> str | None:
     """Return why a `stop` that has landed was not clean; None if SIGTERM has ended one of its targets."""
-    ended_by: dict[str, str] = stop.phases["probe"]["detail"]["ended_by"]
-    if any(how.startswith("SIGTERM") for how in ended_by.values()):
-        return None
-    return f"{stop.targets[0]} did not exit by itself; it got {ended_by[stop.targets[0]]}"
+    detail, name = stop.phases["probe"]["detail"], stop.targets[0]
+    return None if detail["exited"] else f"{name} did not exit by itself; it got {detail['ended_by'][name]}"
 
 
 class ConditionedNemesis(ManualNemesis):
@@ -143,7 +141,7 @@ class ConditionedNemesis(ManualNemesis):
         super().heal(fault)
 
     def _is_changed(self, fault: InjectedFault) -> bool:
-        """Return whether a condition has a say in how this fault ends."""
+        """Return whether a condition changes how this fault ends."""
         is_outage = fault_facts(fault.step.fault.word).state == "down"
         return self._replaced.get(fault) == "hung" or (is_outage and possible(self._session, "return") is not None)
 

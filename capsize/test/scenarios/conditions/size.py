@@ -15,7 +15,7 @@ NAME = "large"
 SIZES = (1 << 20, 1_000_000, 500_000, 240_000, 110_000, 50_000, 20_000, 5_000)
 """Each of the smaller ones fits below a common limit, with its headroom."""
 HEADROOM_SHARE, HEADROOM = 0.03, 8000
-"""A trial is so much larger, because the test adds keys and further items to a value."""
+"""A trial adds this share and these bytes to a size, because the test adds keys and further items to a value."""
 BURST = 6
 BACKLOG_BURSTS, BACKLOG_BYTES = 12, 17 << 20
 """A backlog ends at either limit."""
@@ -39,7 +39,7 @@ def largest_size(trial: Trial) -> int:
 
 
 class LargeValues:
-    """Chooses which values are large. All of a test's together have at most `LARGE_BYTES`.
+    """Chooses which values are large. The large values of a test add up to at most `LARGE_BYTES`.
 
     `new_burst` sends one command with a new value to each of `BURST` objects at once, and returns how many succeeded.
     """
@@ -56,7 +56,7 @@ class LargeValues:
         self._load_values = 0
         self._began_s = session.test.waiter.now_s()
         self._has_backlog = False
-        """Whether one was written since all nodes were last seen together."""
+        """Whether a backlog was written since all nodes were last seen together."""
         self._has_filled_log = False
         self._writing = threading.Lock()
         spelling.value_choosers.insert(0, self._choose)

@@ -54,7 +54,7 @@ def _commands(workload: Workload) -> set[str]:
 
 
 class Trial:
-    """Each try has a spare object and connections of its own. The workload's model judges the answers."""
+    """Each try has a spare object and connections of its own. The workload's model checks the answers."""
 
     def __init__(self, test: RunningTest, spelling: Spelling) -> None:
         self._test, self._spelling, self._workload = test, spelling, test.plan.workload
@@ -70,9 +70,9 @@ class Trial:
             return self._of_argument(self._workload, form)
         commands, fates = _commands(self._workload), list[Fate]()
         if not commands.isdisjoint({"write", "put"}):
-            fates.append(self._judge(self._overwrites(self._spare_key(), form)))
+            fates.append(self._check(self._overwrites(self._spare_key(), form)))
         if "append" in commands and form is not EMPTY and Fate.REFUSED not in fates:
-            fates.append(self._judge(self._appends(self._spare_key(), form)))
+            fates.append(self._check(self._appends(self._spare_key(), form)))
         return max(fates, key=lambda fate: fate.value, default=Fate.REFUSED)
 
     def of_key(self, form: Form) -> Fate:
@@ -83,7 +83,7 @@ class Trial:
         requests = self._overwrites(key, None) if is_register else self._appends(key, None)
         if form is EMPTY:
             requests += [Invocation("delete", key), *self._workload.final_reads([key])]
-        return self._judge(requests)
+        return self._check(requests)
 
     def _spare_key(self) -> int:
         return next(self._numbers)
@@ -112,7 +112,7 @@ class Trial:
         (read,) = self._workload.final_reads([key])
         return [Invocation("append", key, items[0]), read, Invocation("append", key, items[1]), read]
 
-    def _judge(self, requests: list[Invocation]) -> Fate:
+    def _check(self, requests: list[Invocation]) -> Fate:
         assert self._workload.model is not None
         model, answers = self._workload.model(), self._send(requests)
         if answers is None:
