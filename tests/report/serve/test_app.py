@@ -230,13 +230,13 @@ def test_files_of_a_newer_capsize_are_listed_with_what_to_do(tmp_path: Path) -> 
         folder = tmp_path / "register" / name
         folder.mkdir(parents=True)
         (folder / "run.json").write_text("{}")
-        (folder / name).write_text('{"version": 3}')
+        (folder / name).write_text('{"version": 9}')
     (tmp_path / "campaigns").mkdir()
-    (tmp_path / "campaigns" / "one.json").write_text('{"version": 3}')
+    (tmp_path / "campaigns" / "one.json").write_text('{"version": 9}')
     catalogue = Catalogue(Confined(tmp_path))
-    why = "version 3 is newer than this capsize reads (1); install a newer capsize"
+    why = "version 9 is newer than this capsize reads (1); install a newer capsize"
     assert {(row.state, row.because) for row in catalogue.rows()} == {
-        ("unreadable", f"register/run.json/run.json: {why.replace('(1)', '(2)')}"),
+        ("unreadable", f"register/run.json/run.json: {why.replace('(1)', '(3)')}"),
         ("unreadable", f"register/verdict.json/verdict.json: {why}"),
     }
     assert [campaign["failed"] for campaign in catalogue.campaigns()] == [[("", f"campaigns/one.json: {why}")]]
