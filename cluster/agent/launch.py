@@ -11,11 +11,11 @@ import sys
 import threading
 import traceback
 from collections.abc import Callable, Sequence
-from typing import Any
+from typing import Any, NoReturn
 
 import capsize
 from capsize.cluster.agent.host import RequestError, write_text
-from capsize.cluster.agent.protocol import Remote, from_line, to_line
+from capsize.cluster.agent.protocol import RENEW_CODE, Remote, from_line, to_line
 from capsize.cluster.agent.unexpected_ends import ENDS, SERVICE
 
 
@@ -59,6 +59,13 @@ def wait_for(pid: int) -> int:
     """Wait for the end of a child; return its exit code, or the negative number of the signal that ended it."""
     status = os.waitpid(pid, 0)[1]
     return -os.WTERMSIG(status) if os.WIFSIGNALED(status) else os.WEXITSTATUS(status)
+
+
+def fork_until_done(main: Callable[[], int | None]) -> NoReturn:
+    """Call `main` in a fork, and in another one whenever that ends with `RENEW_CODE`. Exit with any other code."""
+    while (code := wait_for(fork(main))) == RENEW_CODE:
+        pass
+    os._exit(code)
 
 
 def set_name(program: str) -> None:

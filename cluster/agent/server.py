@@ -35,7 +35,7 @@ from typing import Any, BinaryIO, NoReturn
 
 from capsize.cluster.agent.agent import Agent
 from capsize.cluster.agent.host import use_private_mounts
-from capsize.cluster.agent.launch import fork, set_name, wait_for
+from capsize.cluster.agent.launch import fork_until_done, set_name
 from capsize.cluster.agent.protocol import LAST_REQUESTS, RENEW_CODE, Offer, execute, from_line, offers_of, to_line
 from capsize.cluster.agent.spare_threads import run_in_thread
 from capsize.cluster.agent.unexpected_ends import ENDS, watch_threads
@@ -190,9 +190,7 @@ def main() -> None:
     config: dict[str, Any] = json.loads(sys.argv[1])
     if not config.get("renews"):
         serve(**config)
-    while (code := wait_for(fork(partial(serve, **config)))) == RENEW_CODE:
-        pass
-    os._exit(code)
+    fork_until_done(partial(serve, **config))
 
 
 def serve(**config: Any) -> NoReturn:

@@ -12,7 +12,8 @@ With SYS_ADMIN it runs without an AppArmor profile, which would forbid mounts.
 Clients connect to the containers' own addresses if this machine has a route to them, else through `docker_relay`.
 
 Within `reuse.keeping_hosts`, a cluster may take the containers and the network of an earlier one. It gets new agents,
-disks, port numbers and a new relay, and only if the containers are exactly as they were at their start.
+disks, port numbers and a new relay, and only if the containers are exactly as they were at their start. It adds the
+containers that it lacks; those that it does not need stay idle.
 """
 
 import contextlib
@@ -38,7 +39,7 @@ from capsize.cluster.agent.connection import AgentConnection
 from capsize.cluster.agent.launch import command
 from capsize.cluster.agent.links.probes import send_token
 from capsize.cluster.agent.protocol import begin
-from capsize.cluster.backends.backend import Backend
+from capsize.cluster.backends.backend import AUTO_DISKS, Backend
 from capsize.cluster.backends.cleanup import remove_container, thaw_inside
 from capsize.cluster.backends.docker_engine import (
     BASE,
@@ -82,6 +83,8 @@ MAIN = f'"$@" || fsfreeze --unfreeze {ROOT}/disk 2>/dev/null'
 WRITABLE = ["/", "/dev/shm"]
 PORTS_PER_CLUSTER, PORT_TURNS = 50, 18
 """Clusters on the same hosts take turns with the numbers of `CLIENT_PORTS`, so that no old client reaches a new one."""
+KNOWN_NAMES = 9
+"""Containers that may be kept know the names of at least so many nodes: Docker writes /etc/hosts only once."""
 
 
 @dataclass(slots=True)
@@ -90,6 +93,8 @@ class _Container:
     channel: Attached
     digest: str = ""
     """Of its content before the first cluster, if it may be kept."""
+    is_idle: bool = False
+    """Whether no cluster has used it since its content was checked."""
 
 
 class DockerBackend(Backend):
@@ -114,11 +119,14 @@ class DockerBackend(Backend):
         self._system = ""
         self._kind: Hashable | None = None
         """What the next cluster must have in common with this one to take its hosts; None if none may."""
+        self._known_names: Sequence[str] = ()
+        """The names in each container's /etc/hosts, in the order of their addresses."""
         self._earlier_clusters = 0
         self._is_handed_over = False
         self._network = f"capsize-{label}"
         self._subnet = ""
         self._relay: Relay | None = None
+        self._relay_channel: Attached | None = None
         self._needs_relay = _always_relay()
         """Whether the user asks for the relay, or the containers were found to be out of reach."""
 
@@ -171,11 +179,13 @@ class DockerBackend(Backend):
 
     def create(self, count: int, first: int = 1) -> Sequence[Node]:
         kept = kept_hosts()
-        kind = engine_address(), self._system, self.base, self._asked, repr(self.container), count, first
+        names = self._known_names = self.node_names or names_of(count, first)
+        known = tuple(names_of(max(count, KNOWN_NAMES), first))
+        kind = engine_address(), self._system, self.base, repr(self.container), known
         if kept is not None and kept.wants(kind) and not (self.image or self.node_names):
-            self._kind = kind
-            holder = kept.take(kind)
-            if isinstance(holder, DockerBackend) and self._take_over(holder, names_of(count, first)):
+            self._kind, self._known_names = kind, known
+            holder = kept.take((kind, self.disk)) or kept.take((kind, self._asked))
+            if isinstance(holder, DockerBackend) and self._take_over(holder, names):
                 return self.nodes
         self._manifest = RunManifest.open(self.label)
         try:
@@ -184,7 +194,7 @@ class DockerBackend(Backend):
                 self._make_network()
                 if self._volume is not None:
                     self._client.api.create_volume(self._volume, labels=self._labels())
-                self._create_nodes(self.node_names or names_of(count, first), image)
+                self._create_nodes(names, image)
                 self._needs_relay = self._needs_relay or not self._has_route()
                 if self._needs_relay:
                     self._start_relay(image)
@@ -198,16 +208,17 @@ class DockerBackend(Backend):
         own = vars(self).copy()
         self.label, self.disk, self.missing = holder.label, holder.disk, dict(holder.missing)
         self._client, self._manifest, self._containers = holder._client, holder._manifest, holder._containers
-        self._network, self._subnet = holder._network, holder._subnet
+        self._network, self._subnet, self._relay_channel = holder._network, holder._subnet, holder._relay_channel
         self._earlier_clusters = holder._earlier_clusters + 1
         self._needs_relay |= holder._needs_relay
         try:
-            with ThreadPoolExecutor(len(names)) as pool:
-                self.nodes = nodes = tuple(pool.map(self._node, names, self._addresses(names).values()))
-            problem = next(filter(None, (node.disk_problem for node in nodes)), "")
-            if self._needs_relay and not problem:
-                with docker_errors("docker: cannot start the relay"):
-                    self._start_relay(node_image(self._client, self.base))
+            with docker_errors("docker: cannot use the containers of the last cluster"):
+                for name in self._containers.keys() - set(names):
+                    self._set_aside(name)
+                image = node_image(self._client, self.base)
+                problem = self._make_hosts(names, image)
+                if self._needs_relay and not problem:
+                    self._start_relay(image)
         except BackendError as error:
             problem = str(error)
         except BaseException:
@@ -223,9 +234,8 @@ class DockerBackend(Backend):
 
     def _create_nodes(self, names: Sequence[str], image: str) -> None:
         """Create the nodes, with the first kind of disk that Docker and its kernel support."""
-        addresses, refused = self._addresses(names), dict[str, str]()
-        failures = Counter[str]()
-        while reason := self._make_hosts(addresses, image):
+        refused, failures = dict[str, str](), Counter[str]()
+        while reason := self._make_hosts(names, image):
             failures[self.disk] += 1
             if failures[self.disk] < DISK_TRIES:
                 log.info("docker: trying %s disks again: %s", self.disk, reason)
@@ -238,11 +248,11 @@ class DockerBackend(Backend):
             self._quit()
             self._remove_containers()
 
-    def _make_hosts(self, addresses: dict[str, str], image: str) -> str:
+    def _make_hosts(self, names: Sequence[str], image: str) -> str:
         """Create the nodes with their disks; return why this kind of disk is impossible, or ""."""
         try:
-            with ThreadPoolExecutor(len(addresses)) as pool:  # waits for all: none may be created after a failure
-                self.nodes = hosts = tuple(pool.map(partial(self._host, addresses=addresses, image=image), addresses))
+            with ThreadPoolExecutor(len(names)) as pool:  # waits for all: none may be created after a failure
+                self.nodes = hosts = tuple(pool.map(partial(self._host, image=image), names))
             return next(filter(None, (node.disk_problem for node in hosts)), "")
         except docker.errors.APIError as error:
             if self.disk == "plain":
@@ -259,9 +269,19 @@ class DockerBackend(Backend):
             return False
 
     def _start_relay(self, image: str) -> None:
-        """Start the relay in a container of its own: to the nodes it is a client, and no fault hits it."""
+        self._relay_channel = self._relay_channel or self._make_relay_container(image)
+        self._relay = Relay(self._relay_channel)
+        for node in self.nodes:
+            assert isinstance(node, DockerNode)
+            node.relay = self._relay
+            add_route(node.address, self._relay.local_address)
+        if self.nodes[0].clients_shut_out():
+            raise BackendError("docker: the engine drops packets between containers of one network")
+
+    def _make_relay_container(self, image: str) -> Attached:
+        """The relay has a container of its own: to the nodes it is a client, and no fault hits it."""
         api: Any = self._client.api
-        container = self._relay_name()
+        container = f"capsize-{self.label}.relay"  # no node's name has this form
         self._record("container", name=container)
         endpoint = api.create_endpoint_config(ipv4_address=str(ipaddress.IPv4Network(self._subnet)[RELAY_HOST]))
         made = api.create_container(
@@ -276,23 +296,15 @@ class DockerBackend(Backend):
         )
         far = Attached(self._client, made["Id"])
         api.start(made["Id"])
-        self._relay = Relay(far)
-        for node in self.nodes:
-            assert isinstance(node, DockerNode)
-            node.relay = self._relay
-            add_route(node.address, self._relay.local_address)
-        if self.nodes[0].clients_shut_out():
-            raise BackendError("docker: the engine drops packets between containers of one network")
+        return far
 
-    def _relay_name(self) -> str:
-        return f"capsize-{self.label}.relay"  # no node's name has this form
-
-    def _stop_relay(self) -> None:
+    def _detach_relay(self) -> Relay | None:
+        """Send no further client through the relay, and return it."""
         relay, self._relay = self._relay, None
         if relay is not None:
             for node in self.nodes:
                 remove_route(node.address)
-            relay.close()
+        return relay
 
     def _labels(self) -> dict[str, str]:
         return {RUN_LABEL: self.label, OWNER_LABEL: str(ProcessIdentity.this())}
@@ -338,11 +350,15 @@ class DockerBackend(Backend):
                 with contextlib.suppress(ValueError, KeyError):
                     yield ipaddress.IPv4Network(pool["Subnet"])
 
-    def _addresses(self, names: Sequence[str]) -> dict[str, str]:
+    def _addresses(self) -> dict[str, str]:
         subnet = ipaddress.IPv4Network(self._subnet)
-        return {name: str(subnet[FIRST_HOST + index]) for index, name in enumerate(names)}
+        return {name: str(subnet[FIRST_HOST + index]) for index, name in enumerate(self._known_names)}
 
-    def _host(self, name: str, addresses: dict[str, str], image: str) -> DockerNode:
+    def _host(self, name: str, image: str) -> DockerNode:
+        """Return the node of this name, in a new container unless one was kept."""
+        addresses = self._addresses()
+        if name in self._containers:
+            return self._node(name, addresses[name])
         api: Any = self._client.api
         container = f"capsize-{self.label}-{name}"
         self._record("container", name=container)
@@ -390,10 +406,10 @@ class DockerBackend(Backend):
             self.miss(node.why_no_pressure(), "pressure")
         return node
 
-    def _node(self, name: str, address: str) -> DockerNode:
-        """Connect to the new agent of a container, and create its disk. Raises BackendError if it has leftovers."""
+    def _connect(self, name: str, has_node: threading.Event) -> Any:
+        """Return the new agent of a container. Raises BackendError if the container has leftovers."""
         container, report_end = self._containers[name], self._report_end
-        channel, has_node = container.channel, threading.Event()
+        channel = container.channel
 
         def report(part: Part, reason: str) -> None:
             if has_node.is_set() and self._containers.get(name) is container:  # the run does not use any other
@@ -406,6 +422,19 @@ class DockerBackend(Backend):
                 kept.give_up(self._kind)
                 raise BackendError(f"{name}: the last cluster has left files or processes")
             container.digest = digest
+        return agent
+
+    def _set_aside(self, name: str) -> None:
+        """Leave a spare container idle. Raises BackendError if it has leftovers: a process could reach the nodes."""
+        container = self._containers[name]
+        if not container.is_idle and (problems := self._connect(name, threading.Event()).renew()):
+            raise BackendError(f"{name}: {'; '.join(problems)}")
+        container.is_idle = True
+
+    def _node(self, name: str, address: str) -> DockerNode:
+        """Connect to the new agent of a container, and create its disk. Raises as `_connect`."""
+        container, has_node = self._containers[name], threading.Event()
+        agent, container.is_idle = self._connect(name, has_node), False
         node = DockerNode(name, agent, ROOT, address, self._number, self.why_no_disks)
         node.container, node.engine = container.id, self._client.api
         prepared = begin(node.agent.firewall.prepare)
@@ -432,7 +461,11 @@ class DockerBackend(Backend):
         if self._is_handed_over or self._hand_over():
             return ()
         self._disconnect()
-        self._stop_relay()
+        if (relay := self._detach_relay()) is not None:
+            relay.close()
+        elif self._relay_channel is not None:
+            self._relay_channel.close()
+        self._relay_channel = None
         with contextlib.closing(self._client):
             return self._finish(thawed=self._quit())
 
@@ -443,12 +476,8 @@ class DockerBackend(Backend):
         if kept is None or kind is None or not kept.wants(kind) or not is_simple or not self.nodes or self.heal():
             return False
         renewals, problems = [begin(node.agent.renew) for node in self.nodes], list[str]()
-        if self._relay is not None:
-            self._stop_relay()
-            try:
-                self._remove_container(self._relay_name())
-            except OSError as error:  # all errors of the engine
-                problems.append(str(error))
+        if (relay := self._detach_relay()) is not None and not relay.renew():
+            problems.append("the relay has not answered")
         for renewal in renewals:
             try:
                 problems += renewal()
@@ -459,7 +488,8 @@ class DockerBackend(Backend):
             log.info("docker: the containers are not kept: %s", "; ".join(problems))
             return False
         holder, self._is_handed_over = copy.copy(self), True
-        kept.put(kind, holder)
+        # If `auto` has fallen back to another disk, only `auto` may take the hosts: it also takes the reasons.
+        kept.put((kind, self.disk if self.disk == AUTO_DISKS[0] else self._asked), holder)
         return True
 
     def _disconnect(self) -> None:
@@ -480,7 +510,7 @@ class DockerBackend(Backend):
 
         Return whether all have done so.
         """
-        thawed = len(self._containers) == len(self.nodes)
+        thawed = sum(not container.is_idle for container in self._containers.values()) == len(self.nodes)
         quits = [(node, begin(node.agent.quit)) for node in self.nodes if isinstance(node, DockerNode)]
         for node, problems in quits:
             try:

@@ -10,6 +10,7 @@ import contextlib
 import itertools
 import random
 import re
+import secrets
 import socket
 import sys
 import threading
@@ -37,6 +38,7 @@ PORTS = range(12_000, 20_000)
 MAX_SILENT_S = 20.0
 HALF_CLOSED_S = 60.0
 """How long a connection stays after the client has closed its side: as long as Linux would keep it."""
+END_MARK_BYTES = 16
 
 
 class Port:
@@ -114,12 +116,17 @@ class Relay:
         self._checks: dict[int, Future[Outcome]] = {}
         self._lock = threading.RLock()
         self._silent_beats = 0
+        self._end_mark = secrets.token_bytes(END_MARK_BYTES)
+        """The last bytes of the far end after `renew`. Whatever follows them belongs to the next relay."""
+        self._has_answered = self._keeps_far = self._is_renewed = False
         self._stopped = threading.Event()
         self._loop = asyncio.new_event_loop()
         self._connecting: set[asyncio.Task[object]] = set()
+        self._loop.call_soon(self._stream.send, Frame.BEAT)
         self._thread = SupervisedThread("relay", self._run, part=Part.SERVICE)
         self._thread.start()
-        SupervisedThread("relay reader", self._read, part=Part.SERVICE).start()
+        self._reader = SupervisedThread("relay reader", self._read, part=Part.SERVICE)
+        self._reader.start()
         SupervisedThread("relay watchdog", self._watch_beats, part=Part.SERVICE).start()
 
     def local_address(self, target: Address) -> Address:
@@ -160,6 +167,16 @@ class Relay:
             numbers = {int(number) for number in re.findall(rb"(?<![\w.])\d{5}(?![\w.])", text)}
             self._note_leaked(numbers)
 
+    def renew(self) -> bool:
+        """Like `close`, but leave `far` open, with a new far end for the next relay. Return False if that failed."""
+        self._stop(None, keeps_far=True)
+        self._reader.join(MAX_SILENT_S)
+        is_renewed = self._is_renewed
+        if not is_renewed:
+            self._far.close()
+        self.close()
+        return is_renewed
+
     def close(self) -> None:
         """Reset all connections, and free the ports."""
         self._stop(None)
@@ -189,25 +206,32 @@ class Relay:
         details = f" ({words})" if words else ""
         self._stop(BackendError(f"docker: the relay between clients and containers {reason}{details}"))
 
-    def _stop(self, failure: BackendError | None) -> None:
+    def _stop(self, failure: BackendError | None, *, keeps_far: bool = False) -> None:
         with self._lock:
             if self._stopped.is_set():
                 return
-            self.failure = failure
+            self.failure, self._keeps_far = failure, keeps_far
             self._stopped.set()
             checks, self._checks = self._checks, {}
             self._loop.call_soon_threadsafe(self._loop.stop)
-        if failure is not None:
+        if failure is not None and self._has_answered:  # until then, no test depends on it
             self._report_end(Part.SERVICE, str(failure))
         for check in checks.values():
             check.set_exception(BackendError(str(failure or "docker: the relay is closed")))
-        self._far.close()  # also ends a write that waits for it
+        if not keeps_far:
+            self._far.close()  # also ends a write that waits for it
 
     def _read(self) -> None:
-        with contextlib.suppress(OSError, ValueError, RuntimeError):  # the stream or the event loop was closed
+        tail = b""
+        with contextlib.suppress(OSError, ValueError):  # the stream was closed
             for data in self._far.output():
-                self._silent_beats = 0
-                self._loop.call_soon_threadsafe(self._stream.feed, data)
+                self._silent_beats, self._has_answered = 0, True
+                tail = (tail + data[-END_MARK_BYTES:])[-END_MARK_BYTES:]
+                if tail == self._end_mark:
+                    self._is_renewed = True
+                    return
+                with contextlib.suppress(RuntimeError):  # the event loop was closed
+                    self._loop.call_soon_threadsafe(self._stream.feed, data)
         self._fail("has ended")
 
     def _watch_beats(self) -> None:
@@ -224,6 +248,8 @@ class Relay:
             self._stop_listening(port)
         self._loop.run_until_complete(self._reset_all())
         self._loop.close()
+        if self._keeps_far:
+            self._stream.send(Frame.RENEW, 0, self._end_mark)
 
     async def _reset_all(self) -> None:
         await asyncio.gather(*self._connecting, return_exceptions=True)

@@ -1,6 +1,6 @@
 """Keeps what the next cluster of this process can use again: Docker's containers, and the parent of local hosts.
 
-Agents, disks and the proxy are never kept. Each cluster gets new ones, as forks of a process that only waits.
+Agents, disks, the proxy and the relay are never kept. Each cluster gets new forks of a process that only waits.
 """
 
 import contextlib
@@ -14,7 +14,7 @@ from capsize.cluster.backends.fork_server import ForkServer
 log = logging.getLogger(__name__)
 
 MAX_KINDS = 2
-"""Enough for tests that alternate between three and five nodes."""
+"""Enough for tests that alternate between two systems, or two kinds of disks."""
 
 
 class KeptHosts:

@@ -3,6 +3,7 @@
 It runs in a container of its own on the nodes' network, and speaks the frames of `relay_stream` on stdin and stdout.
 It learns whether a server accepts connections by opening an empty one: when it begins to watch the server, when the
 controller asks, after the server has closed a connection, and repeatedly while the server is down.
+Each cluster gets a new far end, as a fork of a parent that only waits.
 """
 
 from __future__ import annotations
@@ -11,11 +12,13 @@ import asyncio
 import contextlib
 import itertools
 import os
+import select
 import socket
 import sys
 from collections.abc import Callable, Coroutine
 from typing import Any
 
+from capsize.cluster.agent.launch import fork_until_done
 from capsize.cluster.agent.links.relay_stream import (
     BEAT_S,
     Channel,
@@ -25,6 +28,7 @@ from capsize.cluster.agent.links.relay_stream import (
     pack_address,
     unpack_address,
 )
+from capsize.cluster.agent.protocol import RENEW_CODE
 
 CHECK_S = 0.3
 """If a connection is neither accepted nor refused within this time, its packets are dropped."""
@@ -102,6 +106,7 @@ class FarEnd:
 
     def __init__(self, write: Callable[[bytes], None]) -> None:
         self.stream = Multiplexer(write, self._control)
+        self._write = write
         self._servers: dict[tuple[str, int], Server] = {}
         self._tasks: set[asyncio.Task[Any]] = set()
         """The event loop keeps only weak references."""
@@ -119,6 +124,9 @@ class FarEnd:
             self._servers[address] = Server(self, address)
         elif kind is Frame.CHECK:
             self.start(self._answer_check(number, unpack_address(data)))
+        elif kind is Frame.RENEW:
+            self._write(data)
+            os._exit(RENEW_CODE)
 
     async def _answer_check(self, number: int, address: tuple[str, int]) -> None:
         server = self._servers.get(address)
@@ -178,5 +186,11 @@ async def serve() -> None:
         await asyncio.sleep(BEAT_S)
 
 
-def main() -> None:
+def await_controller() -> None:
+    """Serve the next controller. Until it begins, write nothing: the last one may still be reading."""
+    select.select([sys.stdin], [], [])
     asyncio.run(serve())
+
+
+def main() -> None:
+    fork_until_done(await_controller)

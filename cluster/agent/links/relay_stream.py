@@ -38,7 +38,9 @@ class Frame(enum.IntEnum):
     """Asks to try a connection now. CHECKED answers with its `Outcome`, after the UP or DOWN that follows from it."""
     CHECKED = 9
     BEAT = 10
-    """The far end is alive; it sends this every `BEAT_S`."""
+    """The controller begins with this. From then on, the far end sends it every `BEAT_S` to show that it is alive."""
+    RENEW = 11
+    """The controller's last frame. The far end writes its data as its last bytes, and a new one takes its place."""
 
 
 class Outcome(enum.IntEnum):

@@ -11,6 +11,7 @@ import threading
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 
+import psutil
 import pytest
 
 from capsize.cluster.agent.launch import command
@@ -29,7 +30,14 @@ WAIT_S = 20.0
 
 class FarProcess:
     def __init__(self) -> None:
-        self.process = subprocess.Popen(command("agent.links.relay"), stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        argv = command("agent.links.relay")
+        self.process = subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, process_group=0)
+
+    def send_signal(self, number: int) -> None:
+        """To the parent and its fork."""
+        if self.process.returncode is None:
+            with contextlib.suppress(ProcessLookupError, PermissionError):  # macOS refuses it for zombies
+                os.killpg(self.process.pid, number)
 
     def send(self, data: bytes) -> None:
         assert self.process.stdin is not None
@@ -38,15 +46,15 @@ class FarProcess:
 
     def output(self) -> Iterator[bytes]:
         assert self.process.stdout is not None
-        with self.process.stdout as stdout:
-            while data := os.read(stdout.fileno(), 1 << 16):
-                yield data
+        while data := os.read(self.process.stdout.fileno(), 1 << 16):
+            yield data
+        self.process.stdout.close()
 
     def crash_output(self) -> str:
         return ""
 
     def close(self) -> None:
-        self.process.kill()
+        self.send_signal(signal.SIGKILL)
         self.process.wait()
 
 
@@ -240,7 +248,7 @@ def test_a_relay_that_dies_resets_its_clients_refuses_new_ones_and_says_why(
         connection.sendall(b"x")
         assert connection.recv(1) == b"x"
         assert relay.failure is None
-        far.process.kill()
+        far.send_signal(signal.SIGKILL)
         with pytest.raises(ConnectionResetError):
             connection.recv(1)
     assert refuses(address)
@@ -253,10 +261,50 @@ def test_a_relay_that_hangs_counts_as_dead(
 ) -> None:
     server = serve(echo).start()
     relay.local_address(server.address)
-    far.process.send_signal(signal.SIGSTOP)
+    far.send_signal(signal.SIGSTOP)
     monkeypatch.setattr("capsize.cluster.backends.docker_relay.MAX_SILENT_S", 0.5)
     with pytest.raises(BackendError, match=r"has not answered for 0\.5 s"):
         relay.check(server.address)
+
+
+def test_the_next_relay_has_a_new_fork_as_its_far_end_and_no_old_connection(far: FarProcess, serve: Serve) -> None:
+    ended = threading.Semaphore(0)
+
+    def flood(connection: socket.socket) -> None:
+        if connection.recv(1):
+            with contextlib.suppress(OSError):
+                for _ in range(1 << 16):
+                    connection.sendall(bytes(1 << 16))
+            ended.release()
+
+    server, forks = serve(flood).start(), set[psutil.Process]()
+    with contextlib.closing(far):
+        for _ in range(3):
+            relay = Relay(far)
+            address = relay.local_address(server.address)
+            forks.update(psutil.Process(far.process.pid).children())
+            with socket.create_connection(address, WAIT_S) as connection:
+                connection.sendall(b"x")
+                assert connection.recv(1) == b"\0"
+                assert relay.renew()
+                with pytest.raises(ConnectionResetError):
+                    read_all(connection)
+            assert ended.acquire(timeout=WAIT_S)
+            assert refuses(address)
+        with contextlib.closing(Relay(far)) as relay:
+            assert ask(relay.local_address(serve(echo).start().address)) == b"ping"
+    assert len(forks) == 3
+
+
+@pytest.mark.parametrize("number", [signal.SIGKILL, signal.SIGSTOP])
+def test_a_far_end_that_is_dead_or_hangs_is_not_kept(
+    relay: Relay, far: FarProcess, serve: Serve, monkeypatch: pytest.MonkeyPatch, number: int
+) -> None:
+    relay.local_address(serve(echo).start().address)
+    far.send_signal(number)
+    monkeypatch.setattr("capsize.cluster.backends.docker_relay.MAX_SILENT_S", 0.5)
+    assert not relay.renew()
+    assert wait_until(lambda: far.process.returncode is not None, WAIT_S)
 
 
 def test_its_ports_are_replaced_in_text_for_nodes_and_noted_where_that_is_impossible(

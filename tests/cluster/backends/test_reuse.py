@@ -50,12 +50,12 @@ def test_the_oldest_hosts_make_room_and_the_end_of_the_block_removes_all():
 
 @pytest.fixture
 def create():
-    """Creates two nodes within `keeping_hosts`; afterwards, nothing may be left."""
+    """Creates nodes within `keeping_hosts`; afterwards, nothing may be left."""
     backends = []
 
-    def create(kind=DockerBackend):
-        backends.append(kind(f"{LABEL}-{next(NUMBERS)}", disk="fuse"))
-        return backends[-1], backends[-1].create(2)
+    def create(kind=DockerBackend, count=2, disk="fuse"):
+        backends.append(kind(f"{LABEL}-{next(NUMBERS)}", disk=disk))
+        return backends[-1], backends[-1].create(count)
 
     children = set(psutil.Process().children())
     with keeping_hosts():
@@ -132,6 +132,72 @@ def test_the_next_cluster_is_forked_without_old_data_faults_connections_and_cloc
     second.drop_from([first])
     assert second.blocked_from(first)
     backend.has_passed = True
+
+
+def starts(backend):
+    """Return each container of the backend with the time at which it started its interpreter."""
+    api = connect().api
+    listed = api.containers(filters={"label": f"{RUN_LABEL}={backend.label}"})
+    return {(each["Id"], api.inspect_container(each["Id"])["State"]["StartedAt"]) for each in listed}
+
+
+def pass_test(backend):
+    backend.has_passed = True
+    assert not backend.destroy()
+
+
+@pytest.mark.docker
+@pytest.mark.slow
+def test_another_number_of_nodes_starts_only_the_missing_containers_and_a_spare_one_comes_back_clean(
+    create, monkeypatch
+):
+    monkeypatch.setenv("CAPSIZE_RELAY", "always")
+    backend, _ = create(count=1)
+    with_one = starts(backend)
+    pass_test(backend)
+
+    backend, (one, two) = create(count=2, disk="auto")
+    with_two = starts(backend)
+    assert (len(with_one), len(with_two), with_one < with_two) == (2, 3, True)  # the relay has one, too
+    assert one.run(["getent", "hosts", two.name]).out.split()[0] == two.address
+    connection, _ = serve_time(two)
+    two.upload(b"old", f"{two.data_dir}/state")
+    two.drop_from([one])
+    two.shut_clients_out(True, [one])
+    two.disk.freeze()
+    pass_test(backend)
+    with connection, contextlib.suppress(ConnectionResetError):
+        assert connection.recv(100) == b""
+
+    for _ in range(2):
+        backend, nodes = create(count=1)
+        assert (len(nodes), starts(backend)) == (1, with_two)
+        pass_test(backend)
+
+    backend, (one, two) = create(count=2)
+    assert starts(backend) == with_two
+    assert two.run(["find", two.data_dir, "-type", "f"]).out == ""
+    assert two.disk.probe(wait_s=60.0).outcome == "done"
+    assert two.hears(one.name, one.agent.probes.send, wait_s=60.0)
+    serve_time(two)[0].close()
+    pass_test(backend)
+    create(count=1)  # its end must remove the spare container, too
+
+
+@pytest.mark.docker
+@pytest.mark.slow
+@pytest.mark.long
+def test_a_file_left_in_a_spare_container_or_a_dead_relay_gets_the_next_cluster_new_containers(create, monkeypatch):
+    monkeypatch.setenv("CAPSIZE_RELAY", "always")
+    backend, (one, _) = create()
+    pass_test(backend)
+    connect().api.remove_container(f"capsize-{backend.label}.relay", force=True)
+    backend, (first, second) = create()
+    assert first.container != one.container
+    second.run(["touch", "/var/lib/state"])
+    pass_test(backend)
+    _, (only,) = create(count=1)
+    assert only.container != first.container
 
 
 @pytest.mark.docker
