@@ -323,7 +323,8 @@ class RunningTest:
     def _ask_empty_cluster(self, workload: SpecWorkload) -> None:
         """Record the answers about objects without commands. What differs there belongs to the nodes."""
         on_round, has_crash = partial(self.show_only, Phase.FINAL_REQUESTS), self.poller.detect_crashes
-        self.observer = Observer(self.plan, self.cluster, self.recorder, self.clock, self.waiter, on_round, has_crash)
+        sender = self.clients.sender
+        self.observer = Observer(self.plan, self.cluster, self.recorder, self.clock, sender, on_round, has_crash)
         self.observer.ask_empty_cluster(unused_keys(workload) or [0])
 
     # -- load and faults --------------------------------------------------------------------------------------------

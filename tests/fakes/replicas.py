@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from types import SimpleNamespace
 from unittest.mock import patch
 
+from answering import sender_of
 from fake_cluster import FakeSystem, World, cluster_of
 
 from capsize.checker.budget import Budget
@@ -260,7 +261,7 @@ def run(spec, server, folder, *, requests=30, seed=1, lines=(), takes_steps=True
         workload=workload, system=replicas, config=config, setup=Setup(changed_once=changed_once or {})
     )
     waiter = ReplicasWaiter(replicas)
-    observer = Observer(plan, cluster, recorder, replicas, waiter, bool, bool)
+    observer = Observer(plan, cluster, recorder, replicas, sender_of(workload, waiter), bool, bool)
     observer.ask_empty_cluster(unused_keys(workload) or [0])
     _load(replicas, recorder, requests)
     for node in replicas.upgraded_first:

@@ -5,10 +5,12 @@ The history has one write then, but the system may apply two. So a correct syste
 
 import contextlib
 import itertools
+from functools import partial
 
 from capsize.cluster.cluster import READY_PROCESS, Cluster
 from capsize.cluster.node import Node
 from capsize.test.clients.interception import InterceptedNode
+from capsize.test.clients.sender import Sender
 from capsize.test.clients.worker import Worker
 
 CLIENT_TIMEOUT_S = 1.0
@@ -19,7 +21,7 @@ NOTE = (
 )
 
 
-def retries_writes(cluster: Cluster, leader: str | None = None) -> bool:
+def retries_writes(sender: Sender, cluster: Cluster, leader: str | None = None) -> bool:
     """Return whether a client repeats a write whose answer is withheld. The write is not part of the history.
 
     Returns False if no node accepts a write, or if the client does not connect to the address from `node.reach`.
@@ -28,11 +30,11 @@ def retries_writes(cluster: Cluster, leader: str | None = None) -> bool:
         return False
     for node in sorted(cluster.client_nodes, key=lambda node: node.name != leader):  # each try may start a program
         with contextlib.suppress(Exception):  # this node does not accept writes: perhaps only the leader does
-            return _repeats(cluster, node)
+            return _repeats(sender, cluster, node)
     return False
 
 
-def _repeats(cluster: Cluster, node: Node) -> bool:
+def _repeats(sender: Sender, cluster: Cluster, node: Node) -> bool:
     """Return whether a client of `node` repeats a write. Raises anything if the node does not accept one."""
     between = InterceptedNode(node)
     worker = Worker.bounded(
@@ -42,13 +44,14 @@ def _repeats(cluster: Cluster, node: Node) -> bool:
         itertools.count(READY_PROCESS),
     )
     writes = filter(None, map(cluster.probe_requests.change, (1, 2, 3)))  # a server may ignore a duplicate
+    send = partial(sender.send_with, worker, record=False)
     try:
-        worker.send(next(writes)).reply_or_raise()
+        send(next(writes)).reply_or_raise()
         between.arm("pass")
-        worker.send(next(writes)).reply_or_raise()
+        send(next(writes)).reply_or_raise()
         connects = between.sent > 0
         between.arm("silent")
-        succeeded = worker.send(next(writes), is_last=True).outcome == "ok"
+        succeeded = send(next(writes), is_last=True).outcome == "ok"
         return connects and between.has_retried(succeeded=succeeded)
     finally:
         worker.close()

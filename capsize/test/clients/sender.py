@@ -1,4 +1,4 @@
-"""Sends single requests for scenarios, scripts, probes and a test's own clients.
+"""Sends single requests for scenarios, scripts, probes, experiments and a test's own clients.
 
 A *route* yields the nodes that get the tries of one request, and waits between them.
 """
@@ -57,13 +57,19 @@ class Sender:
             return NOT_SENT if worker is None else self.send_with(worker, op, together, record=record)
 
     def send_with(
-        self, worker: Worker, op: Invocation, together: threading.Barrier | None = None, *, record: bool = True
+        self,
+        worker: Worker,
+        op: Invocation,
+        together: threading.Barrier | None = None,
+        *,
+        record: bool = True,
+        is_last: bool = False,
     ) -> Answer:
         """Send a request once, and tell the workload its answer. Without `record`, it is no operation of the history.
 
-        With `together`, the request leaves at the same instant as another one.
+        With `together`, the request leaves at the same instant as another one. `is_last` is that of `Worker.send`.
         """
-        answer = worker.send(op, record=record, together=together)
+        answer = worker.send(op, record=record, is_last=is_last, together=together)
         if record:
             if answer.outcome == "ok" and op.f not in self.workload.reads:
                 self.cost.note(op.key, answer.took_s)

@@ -55,7 +55,7 @@ def detect_hidden_retries(session: Session) -> None:
     """Add a note if the client of a user's own adapter repeats writes. That can explain a wrong answer."""
     test = session.test
     is_due = LastCheck.HIDDEN_RETRIES in test.plan.setup.last_checks and is_users_own(test.config.system)
-    if is_due and retries_writes(test.cluster, test.poller.current[0]):
+    if is_due and retries_writes(test.clients.sender, test.cluster, test.poller.current[0]):
         test.warn(NOTE)
 
 

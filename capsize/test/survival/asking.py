@@ -16,8 +16,8 @@ from capsize.history.operation import Invocation, thaw
 from capsize.history.recorder import Recorder
 from capsize.history.unknown_replies import may_be_answer
 from capsize.test.clients.answer import Answer
+from capsize.test.clients.sender import Sender
 from capsize.test.clients.worker import Worker, clients_of
-from capsize.waiter import Waiter
 
 MAX_FAILURES = 3
 """After this many requests in a row without any response, a node is asked again only in the next round."""
@@ -27,14 +27,18 @@ Send = Callable[[str, Invocation], Answer]
 
 
 class Asker:
-    """Keeps one worker for each of `nodes`. They take their process ids from `processes`."""
+    """Keeps one worker for each of `nodes`. They take their process ids from `processes`.
+
+    It borrows none of the sender's clients. After Ctrl-C it would get none, and a query whose invocation is recorded
+    already would have no answer.
+    """
 
     def __init__(
-        self, cluster: Cluster, rules: Mapping[str, QueryRule], timeout_s: float, waiter: Waiter, recorder: Recorder
+        self, cluster: Cluster, rules: Mapping[str, QueryRule], timeout_s: float, sender: Sender, recorder: Recorder
     ) -> None:
         self.nodes = [node.name for node in cluster.client_nodes]
         self.processes = itertools.count(FIRST_PROCESS)
-        self._cluster, self._rules, self._waiter = cluster, rules, waiter
+        self._cluster, self._rules, self._sender, self._waiter = cluster, rules, sender, sender.waiter
         self._new_worker = partial(
             Worker.bounded,
             make=clients_of(cluster),
@@ -70,7 +74,7 @@ class Asker:
         """Send one request to a node."""
         if node not in self._workers:
             self._workers[node] = self._new_worker(node)
-        return self._workers[node].send(request, record=record)
+        return self._sender.send_with(self._workers[node], request, record=record)
 
     def close(self) -> None:
         """Disconnect all clients. The next request connects again."""

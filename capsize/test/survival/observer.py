@@ -31,11 +31,11 @@ from capsize.history.json_object import JsonObject
 from capsize.history.operation import Invocation, Value
 from capsize.history.recorder import Recorder
 from capsize.seed import stream
+from capsize.test.clients.sender import Sender
 from capsize.test.plan.planner import TestPlan
 from capsize.test.survival.asking import Asker
 from capsize.test.survival.modelled import ModelledAnswers
 from capsize.test.survival.recorded import RecordedRequests
-from capsize.waiter import Waiter
 from capsize.workloads.framework.spec_requests import SPARE_KEYS
 from capsize.workloads.framework.spec_workload import SpecWorkload
 
@@ -58,7 +58,7 @@ class Observer:
         cluster: Cluster,
         recorder: Recorder,
         clock: Clock,
-        waiter: Waiter,
+        sender: Sender,
         on_round: Callable[[], object],
         has_crash: Callable[[], object],
     ) -> None:
@@ -67,8 +67,8 @@ class Observer:
         self.is_fit = False
         """Whether the cluster can take further requests after the comparison."""
         self._plan, self._recorder, self._clock = plan, recorder, clock
-        self._waiter, self._on_round, self._has_crash = waiter, on_round, has_crash
-        self._asker = Asker(cluster, plan.workload.query_rules, plan.config.timeout_s, waiter, recorder)
+        self._waiter, self._on_round, self._has_crash = sender.waiter, on_round, has_crash
+        self._asker = Asker(cluster, plan.workload.query_rules, plan.config.timeout_s, sender, recorder)
         self.requests = RecordedRequests(self._asker, recorder, plan.workload)
         self._start_s = max(plan.system.start_timeout_s, ELECTIONS * plan.config.recovery_timeout_s)
         self._seen = Observations(Settings(0.0, 0.0))

@@ -38,7 +38,6 @@ class RecordedRequests:
             if sent.outcome != "ok":
                 nodes.append(nodes.pop(0))
             if sent.outcome != "fail":
-                self._workload.on_answer(-1, op, sent.outcome, thaw(sent.frozen))
                 return sent.outcome, thaw(sent.frozen)
         return "fail", None
 

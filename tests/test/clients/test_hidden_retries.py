@@ -8,6 +8,7 @@ from types import SimpleNamespace
 from typing import Any, cast
 
 import pytest
+from answering import sender_of
 
 from capsize.cluster.client import Client
 from capsize.cluster.cluster import Cluster
@@ -97,12 +98,13 @@ def test_a_write_that_is_sent_again_without_an_answer_is_noticed(
     system = SimpleNamespace(client=lambda node, process: client(node))
     assert (
         retries_writes(
+            sender_of(),
             cast(
                 Cluster,
                 SimpleNamespace(
                     client_nodes=[node], system=system, probe_requests=ProbeRequests(SimpleNamespace(lacks=()))
                 ),
-            )
+            ),
         )
         is retries
     )

@@ -2,7 +2,7 @@ from types import SimpleNamespace
 from unittest.mock import Mock
 
 import pytest
-from answering import Answering
+from answering import Answering, sender_of
 from fake_cluster import FakeSystem, World, cluster_of
 
 from capsize.checker.survival.rules import QueryRule
@@ -33,7 +33,7 @@ def test_a_node_gets_all_queries_while_it_responds_and_only_its_own_refusals_cou
         sent.append(query)
         raise error
 
-    heard = Asker(cluster, {}, 30.0, Waiter(), None).ask_all([Invocation("get", key) for key in range(10)])
+    heard = Asker(cluster, {}, 30.0, sender_of(), None).ask_all([Invocation("get", key) for key in range(10)])
     cluster.destroy()
     assert (len(sent), len(heard.answers), list(heard.errors)) == (asked, refused, ["n1"])
 
@@ -60,7 +60,7 @@ def ask_two_nodes(
         system=SimpleNamespace(capabilities=lambda: hooks, client_routes=routes, group_of=lambda node, key: "g"),
     )
     cluster.system.client = lambda node, process: Answering(node, send)
-    return Asker(cluster, {"get": QueryRule(local=local)}, 30.0, Waiter(), None).ask_all([Invocation("get", 0)])
+    return Asker(cluster, {"get": QueryRule(local=local)}, 30.0, sender_of(), None).ask_all([Invocation("get", 0)])
 
 
 @pytest.mark.parametrize(
@@ -103,13 +103,24 @@ def test_a_query_that_never_arrived_is_no_refusal_of_the_node(link):
     assert ask_two_nodes(send=send).answers == {}
 
 
+def test_a_single_request_is_still_sent_after_the_test_was_interrupted():
+    cluster, waiter = cluster_of(World(1), FakeSystem()), Waiter()
+    cluster.system.client = lambda node, process: Answering(node, lambda node, query: 7)
+    asker = Asker(cluster, {}, 30.0, sender_of(waiter=waiter), None)
+    waiter.cancel()
+    answer = asker.send("n1", Invocation("get", 0))
+    asker.close()
+    cluster.destroy()
+    assert answer.result == 7
+
+
 @pytest.mark.parametrize(("first", "connections"), [(Reply(1), 1), (TimeoutError(), 2), (DefiniteError("closed"), 2)])
 def test_a_client_is_replaced_unless_it_got_an_answer(monkeypatch, first, connections):
     monkeypatch.setattr("capsize.test.clients.worker.BoundedClient", lambda client, timeout_s: client)
     client, system = Mock(start_s=0, keeps_s=0, **{"invoke.side_effect": [first, Reply(2)]}), FakeSystem()
     system.client = lambda node, process: client
     cluster, waiter, get = cluster_of(World(1), system), Waiter(), Invocation("get", 0)
-    asker = Asker(cluster, {}, 1.0, waiter, None)
+    asker = Asker(cluster, {}, 1.0, sender_of(waiter=waiter), None)
     asker.ask_all([get])
     assert asker.ask_all([get]).answers == {get: {"n1": 2}}
     waiter.cancel()

@@ -49,7 +49,7 @@ class IdleCluster:
     def __init__(self, path, **config):
         workload, self.clock = workload_of(Counter)(1, 1), VirtualWaiter()
         self.recorder = Recorder(path, self)
-        requests = RecordedRequests(asker_of(self.send, workload.query_rules, self.recorder), self.recorder, workload)
+        requests = RecordedRequests(asker_of(self.send, workload, self.recorder), self.recorder, workload)
         settings = Settings(5.0, 15.0, workload.query_rules, unused=UNUSED)
         self.answers = ModelledAnswers(workload.model(), settings, requests, self, RunConfig(seed=1, **config))
         self.add_operation("add")

@@ -4,6 +4,7 @@ import itertools
 from types import SimpleNamespace
 
 import pytest
+from answering import sender_of
 from virtual_time import VirtualWaiter
 
 from capsize.checker.liveness.limits import ELECTIONS
@@ -115,7 +116,7 @@ class IdleCluster:
         config = RunConfig(seed=1, recovery_timeout_s=RECOVERY_S)
         plan = SimpleNamespace(workload=workload, config=config, system=SimpleNamespace(start_timeout_s=0))
         self.observer = module.Observer(
-            plan, None, self.recorder, self.waiter, self.waiter, bool, lambda: self.has_crash
+            plan, None, self.recorder, self.waiter, sender_of(workload, self.waiter), bool, lambda: self.has_crash
         )
         self.observer.start(Settings(SETTLE_S, CATCH_UP_S, workload.query_rules, UNUSED), without=without)
         self.observer.ask_about(keys)

@@ -28,7 +28,12 @@ def errors():
 
 
 @pytest.fixture
-def requests(errors, tmp_path):
+def workload():
+    return Mock(reads=list(RULES), query_rules=RULES)
+
+
+@pytest.fixture
+def requests(errors, workload, tmp_path):
     def send(node, op):
         clock.advance(1)
         if node in errors:
@@ -37,9 +42,14 @@ def requests(errors, tmp_path):
 
     clock = VirtualWaiter()
     recorder = Recorder(tmp_path / "history.jsonl", clock)
-    asker = asker_of(send, RULES, recorder)
-    yield RecordedRequests(asker, recorder, Mock(reads=list(RULES), query_rules=RULES))
+    yield RecordedRequests(asker_of(send, workload, recorder), recorder, workload)
     recorder.close()
+
+
+def test_the_workload_learns_the_answer_to_a_command_once_and_none_to_a_query(requests, workload):
+    requests.command(PUT)
+    requests.query("n1", GET)
+    workload.on_answer.assert_called_once_with(-1, PUT, "ok", "n1")
 
 
 def test_commands_avoid_a_node_whose_reply_the_client_did_not_know(requests, errors):
