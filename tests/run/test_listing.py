@@ -32,7 +32,7 @@ from capsize.test.plan.planner import (
     plan_for_running_servers,
     plan_test,
 )
-from capsize.test.plan.setup import LastCheck, Setup
+from capsize.test.plan.setup import LastCheck, Setup, Traits
 from capsize.test.plan.why_not import why_not
 
 POWER_LOSSES = ("power-loss:renames", "power-loss:all")
@@ -320,6 +320,9 @@ def test_a_cluster_that_shows_several_groups_keeps_all_its_faults(monkeypatch, h
     assert plan_for_running_servers(plan, cluster).schedule is plan.schedule
     cluster.groups.hear("n1", NodeStatus("n1", groups={name: GroupStatus("n1") for name in ("a", "b")}))
     plan = plan_for_running_servers(plan, cluster)
+    informed = planned(setup=Setup(traits=Traits(has_groups=True)))
+    assert plan_for_running_servers(informed, cluster).schedule is informed.schedule
+    assert (informed.fault_names, informed.left_out) == (plan.fault_names, plan.left_out)
     with nullcontext() if has_hook else pytest.raises(Refused, match="the hook group_of"):
         plan_for_running_servers(planned("--faults restart", setup=Setup(is_chosen=True)), cluster)
     assert set(plan.fault_names) == {*planned("--workload bank").fault_names, *(() if has_hook else POWER_LOSSES)}

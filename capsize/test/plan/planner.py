@@ -96,14 +96,16 @@ def plan_test(config: RunConfig, setup: Setup | None = None) -> TestPlan:
 
     Default faults are chosen later, by `plan_for_backend`: they depend on the backend.
     """
-    facts, given_options = facts_of(config), config.options
+    setup, given_options = setup or Setup(), config.options
+    # Not the hooks of the traits: a schedule calls the adapter, which has some hooks only once its servers run.
+    facts = replace(facts_of(config), has_groups=setup.traits.has_groups)
     config = facts.config
     plan = TestPlan(
         **{item.name: getattr(facts, item.name) for item in fields(facts)},
         schedule=Schedule((), config.seed),
         fault_names=config.faults,
         chosen_options={name: value for name, value in config.options.items() if name not in given_options},
-        setup=setup or Setup(),
+        setup=setup,
     )
     if config.schedule:
         text = read_given(Path(config.schedule), "--schedule")
