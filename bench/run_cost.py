@@ -36,20 +36,21 @@ def ask(python: str, *words: str) -> dict[str, Any]:
 
 
 def measure(python: str, *words: str) -> tuple[dict[str, Any], list[str]]:
-    """Make one run; return its verdict, times and counts, and the names of its tests."""
+    """Make one run; return its verdict, times and counts, and the names of the tests that it played."""
     machine = Machine()
     began_s, busy_s = time.monotonic(), machine.busy_s()
     answer = ask(python, *words)
     scenarios = answer["figures"]["scenarios"]
+    played = [test["name"] for test in answer["tests"] if test["tries"]]
     figures = {
         "valid": answer["valid"],
         "seconds": round(time.monotonic() - began_s, 1),
         "cpu_s": round(machine.busy_s() - busy_s, 1),
         "reached": len(scenarios["reached"]),
         "left": len(scenarios["left"]),
-        "tests": len(answer["tests"]),
+        "tests": len(played),
     }
-    return figures, [test["name"] for test in answer["tests"]]
+    return figures, played
 
 
 def main() -> int:
