@@ -6,6 +6,8 @@
 Both releases make the default run of a server without bugs, one after the other. This one plays only the tests that
 the other one has; with `--all-tests`, it then also makes its whole default run. The CPU time is that of the whole
 machine, so it includes the servers and their containers.
+
+The run with the same tests names each of them, so one test that is skipped or missed makes its verdict unknown.
 """
 
 import argparse
