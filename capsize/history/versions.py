@@ -7,7 +7,7 @@ from capsize.errors import StoreError
 
 FIRST = 1
 """The version of a file that states none, and of every kind that `VERSIONS` does not list."""
-VERSIONS = {"finding.json": 7, "history.jsonl": 9, "hunt.json": 2, "run.json": 3, "trial.json": 4}
+VERSIONS = {"finding.json": 7, "history.jsonl": 9, "hunt.json": 2, "run.json": 2, "trial.json": 4}
 """By the name of a file, the version that capsize writes. Raise it if a reader of that version would misjudge a new
 file; a key that a reader may ignore needs no new version."""
 
@@ -17,9 +17,9 @@ def check_version(data: Mapping[str, Any], where: str, *, name: str | None = Non
 
     `where` is the path of the file. `name` is the usual name of such a file, if the path may end in another.
 
-    >>> check_version({"version": 4}, "run.json")
+    >>> check_version({"version": 3}, "run.json")
     Traceback (most recent call last):
-    capsize.errors.StoreError: run.json: version 4 is newer than this capsize reads (3); install a newer capsize
+    capsize.errors.StoreError: run.json: version 3 is newer than this capsize reads (2); install a newer capsize
     """
     newest = VERSIONS.get(name or where.rpartition("/")[2], FIRST)
     version = data.get("version", FIRST)

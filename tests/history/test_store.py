@@ -165,7 +165,7 @@ def test_a_file_of_a_newer_capsize_is_refused_with_its_version(name: str, tmp_pa
 @pytest.mark.parametrize("version", ["0", "-1", '"1"', "true", "1.5", "null"])
 def test_what_is_no_version_is_refused(version: str, tmp_path: Path) -> None:
     (tmp_path / "run.json").write_text(f'{{"version": {version}}}')
-    with pytest.raises(StoreError, match="expected a whole number from 1 to 3"):
+    with pytest.raises(StoreError, match="expected a whole number from 1 to 2"):
         read_json(tmp_path / "run.json")
 
 

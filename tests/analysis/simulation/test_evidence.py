@@ -106,7 +106,7 @@ def test_a_run_of_a_core_without_a_trace_keeps_its_verdict(mistake: str, tmp_pat
 
 
 def test_readers_of_version_1_refuse_a_simulated_run(violation: Path) -> None:
-    assert json.loads((violation / "run.json").read_text())["version"] == 3
+    assert json.loads((violation / "run.json").read_text())["version"] == 2
 
 
 @pytest.mark.slow

@@ -236,7 +236,7 @@ def test_files_of_a_newer_capsize_are_listed_with_what_to_do(tmp_path: Path) -> 
     catalogue = Catalogue(Confined(tmp_path))
     why = "version 9 is newer than this capsize reads (1); install a newer capsize"
     assert {(row.state, row.because) for row in catalogue.rows()} == {
-        ("unreadable", f"register/run.json/run.json: {why.replace('(1)', '(3)')}"),
+        ("unreadable", f"register/run.json/run.json: {why.replace('(1)', '(2)')}"),
         ("unreadable", f"register/verdict.json/verdict.json: {why}"),
     }
     assert [campaign["failed"] for campaign in catalogue.campaigns()] == [[("", f"campaigns/one.json: {why}")]]

@@ -195,7 +195,7 @@ def test_a_finding_is_shrunk_and_stored(testbed: simulated.SimulatedCore, tmp_pa
     assert shrunk.options["options"]["append_entries_max"] == 128
 
     testbed.keep(Trial.from_json(shrunk.to_json()), tmp_path, "")
-    assert json.loads((tmp_path / "run.json").read_text())["version"] == 3
+    assert json.loads((tmp_path / "run.json").read_text())["version"] == 2
     assert "neither answered nor refused a write" in (tmp_path / "report.html").read_text()
     facts = evidence_of(testbed.run_unchecked(shrunk)).facts
     assert SimulationFacts.from_json(json.loads(json.dumps(facts.to_json()))).missed == facts.missed
