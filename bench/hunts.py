@@ -25,7 +25,7 @@ from pathlib import Path
 from typing import Any
 
 from other_load import OtherLoad, add_row
-from own_server import NO_BUG, NOT_FOUND, PLANTED, SERVERS, SETS, Figures, default_runs, planted_bugs
+from own_server import NO_BUG, NOT_FOUND, PLANTED, SERVERS, Figures, default_runs, planted_bugs
 
 from capsize.test.origin.provenance import commit
 
@@ -207,7 +207,7 @@ def main() -> int:
     parser.add_argument("--seeds", type=int, default=2, help="sound: how many hunts for each server")
     parser.add_argument("--backend")
     parser.add_argument("--whole", action="store_true", help="do not end a hunt at its first finding")
-    parser.add_argument("--set", choices=SETS, default="first", help="planted: which bugs")
+    parser.add_argument("--set", choices=("first", "second", "third"), default="first", help="planted: which bugs")
     parser.add_argument("--only", metavar="NAMES", help="with commas; planted: bugs, `none` or `all`; sound: servers")
     asked = parser.parse_args()
     return parts[asked.part](asked, asked.store.absolute())

@@ -20,6 +20,7 @@ import json
 import math
 import re
 import shutil
+import subprocess
 import sys
 import tempfile
 import time
@@ -43,9 +44,9 @@ NO_BUG = "none"
 NOT_FOUND, NOT_MEASURED = "not found", "not measured"
 
 
-def planted_bugs(server: str, bug_set: str = "first") -> list[dict[str, str]]:
+def planted_bugs(server: str, bug_set: str = "first", planted: Path = PLANTED) -> list[dict[str, str]]:
     """Return one set of the server's bugs.json. A bug that names no set belongs to the first."""
-    bugs = json.loads((PLANTED / server / "bugs.json").read_text())
+    bugs = json.loads((planted / server / "bugs.json").read_text())
     return [bug for bug in bugs if bug.get("set", "first") == bug_set]
 
 
@@ -63,9 +64,11 @@ def campaign_runs(server: str, bug: str) -> list[RunConfig]:
     return campaign_of(default_runs(server, bug)[0])
 
 
-def copy_without(server: str, keys: Sequence[str], folder: Path) -> Path:
-    """Copy the server into `folder`, remove keys from its system.toml, and return that file."""
+def copy_without(server: str, keys: Sequence[str], folder: Path, patch: Path | None = None) -> Path:
+    """Copy the server into `folder`, apply `patch`, remove keys from its system.toml, and return that file."""
     path = Path(shutil.copytree(PLANTED / server, folder / server)) / "system.toml"
+    if patch is not None:
+        subprocess.run(["git", "apply", str(patch)], cwd=path.parent, check=True)
     for key in keys:
         text, removed = re.subn(rf"(?m)^{re.escape(key)} *=.*\n", "", path.read_text())
         if not removed:
@@ -168,21 +171,22 @@ def main() -> int:
     parser.add_argument("--python", default=sys.executable, help="the Python that has another release of capsize")
     parser.add_argument("--seconds", type=float, default=math.inf, help="the time for each bug")
     asked = parser.parse_args()
-    bugs = planted_bugs(asked.server, asked.set)
-    if not bugs:
-        parser.error(f"--set: {asked.server} has no {asked.set} set of bugs")
-    series = [default_runs(asked.server, bug["name"]) for bug in bugs]
-    series += [campaign_runs(asked.server, bug["name"]) for bug in bugs if asked.campaign]
-    if asked.control:
-        series = [[config] for config in default_runs(asked.server, NO_BUG, range(1, asked.control + 1))]
-    again = liveness_runs(Figures(asked.liveness_of, Path()), asked.server, bugs) if asked.liveness_of else None
-    if again is not None:
-        series = list(again.values())
+    patch = next((PLANTED / asked.server).glob(f"{asked.set}.patch"), None)
     with tempfile.TemporaryDirectory(prefix="capsize-own-server-") as folder:
+        copy = copy_without(asked.server, asked.without or (), Path(folder), patch) if asked.without or patch else None
+        bugs = planted_bugs(asked.server, asked.set, PLANTED if copy is None else Path(folder))
+        if not bugs:
+            parser.error(f"--set: {asked.server} has no {asked.set} set of bugs")
+        series = [default_runs(asked.server, bug["name"]) for bug in bugs]
+        series += [campaign_runs(asked.server, bug["name"]) for bug in bugs if asked.campaign]
+        if asked.control:
+            series = [[config] for config in default_runs(asked.server, NO_BUG, range(1, asked.control + 1))]
+        again = liveness_runs(Figures(asked.liveness_of, Path()), asked.server, bugs) if asked.liveness_of else None
+        if again is not None:
+            series = list(again.values())
+        if copy is not None:
+            series = [[replace(config, system=str(copy)) for config in configs] for configs in series]
         figures = Figures(asked.figures, asked.store or Path(folder), asked.python)
-        if asked.without:
-            system = str(copy_without(asked.server, asked.without, Path(folder)))
-            series = [[replace(config, system=system) for config in configs] for configs in series]
         for configs in [] if asked.table else series:
             figures.make_until_found(configs, asked.seconds)
     if again is None:

@@ -40,12 +40,6 @@ const (
 	bugThird3 bug = "third-3"
 	bugThird4 bug = "third-4"
 	bugThird5 bug = "third-5"
-
-	bugFourth1 bug = "fourth-1"
-	bugFourth2 bug = "fourth-2"
-	bugFourth3 bug = "fourth-3"
-	bugFourth4 bug = "fourth-4"
-	bugFourth5 bug = "fourth-5"
 )
 
 var allBugs = []bug{
@@ -74,11 +68,6 @@ var allBugs = []bug{
 	bugThird3,
 	bugThird4,
 	bugThird5,
-	bugFourth1,
-	bugFourth2,
-	bugFourth3,
-	bugFourth4,
-	bugFourth5,
 }
 
 // A bugSet holds the bugs that are switched on. It implements flag.Value.

@@ -286,65 +286,6 @@ var scenarios = map[bug]func(c *cluster, a, b, d string) bool{
 		c.start(founders...)
 		return c.unavailable(a)
 	},
-
-	bugFourth1: func(c *cluster, a, b, d string) bool {
-		// Two requests queue up behind a slow append, and are committed together.
-		c.disks[a].stall(logFile)
-		go c.call(a, "write", request{Key: "filler"})
-		time.Sleep(10 * time.Millisecond)
-		statuses := make(chan int, 2)
-		for _, value := range []string{"one", "two"} {
-			go func() { statuses <- c.call(a, "cas", request{Key: "k", Expect: new("old"), Value: value}).Status }()
-		}
-		time.Sleep(10 * time.Millisecond)
-		c.disks[a].resume()
-		first, second := <-statuses, <-statuses
-		return first == http.StatusOK && second == http.StatusOK
-	},
-
-	bugFourth2: func(c *cluster, a, b, d string) bool {
-		c.isolate(b)
-		c.write(a, "k", "new")
-		c.fill(a)
-		c.must(a, "snapshot", request{})
-		c.disks[b].failNextWriteTo(restoreFile)
-		c.heal()
-		c.makeLeader(b)
-		return c.read(b, "k") != "new"
-	},
-
-	bugFourth3: func(c *cluster, a, b, d string) bool {
-		c.isolate(a)
-		r := c.call(a, "write", request{Key: "k", Value: "new"})
-		return c.read(c.leader(b, d), "k") != "new" && r.Status == http.StatusOK
-	},
-
-	bugFourth4: func(c *cluster, a, b, d string) bool {
-		c.crash(b, processKill)
-		c.fill(a)
-		c.must(a, "snapshot", request{})
-		c.start(b)
-		time.Sleep(15 * time.Second)
-		c.crash(d, processKill)
-		return c.unavailable(a)
-	},
-
-	bugFourth5: func(c *cluster, a, b, d string) bool {
-		c.isolate(b)
-		c.fill(a)
-		c.must(a, "snapshot", request{})
-		first := true
-		c.setRule(func(m message) fate {
-			if m.kind == "snapshot" && first {
-				first = false
-				return replyLost
-			}
-			return delivered
-		})
-		time.Sleep(15 * time.Second)
-		c.crash(d, processKill)
-		return c.unavailable(a)
-	},
 }
 
 func harms(t *testing.T, scenario, switchedOn bug) (harmed bool) {

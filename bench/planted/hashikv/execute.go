@@ -59,9 +59,6 @@ func (n *node) propose(ctx context.Context, c command) reply {
 		return failure(http.StatusBadRequest, err)
 	}
 	future := n.raft.Apply(data, enqueueTimeout)
-	if n.bugs.has(bugFourth3) && c.Op != "cas" {
-		return replyOK
-	}
 	if err := await(ctx, future); err != nil {
 		if n.bugs.has(bugSecond1) {
 			n.fsm.abandoned.Store(c.ID, true)

@@ -15,7 +15,6 @@ type memDisk struct {
 	prefix string        // Create and Sync wait for gate on names that begin with it
 	gate   chan struct{} // nil unless stalled
 	full   bool          // the next Write stores half of its bytes and fails
-	fullAt string        // full holds for names that begin with it
 }
 
 type memFile struct {
@@ -33,12 +32,10 @@ func (d *memDisk) stall(prefix string) {
 	d.prefix, d.gate = prefix, make(chan struct{})
 }
 
-func (d *memDisk) failNextWrite() { d.failNextWriteTo("") }
-
-func (d *memDisk) failNextWriteTo(prefix string) {
+func (d *memDisk) failNextWrite() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.full, d.fullAt = true, prefix
+	d.full = true
 }
 
 func (d *memDisk) resume() {
@@ -108,7 +105,7 @@ func (d *memDisk) Rename(from, to string) error {
 func (f *memFile) Write(p []byte) (int, error) {
 	f.disk.mu.Lock()
 	defer f.disk.mu.Unlock()
-	if f.disk.full && strings.HasPrefix(f.name, f.disk.fullAt) {
+	if f.disk.full {
 		f.disk.full = false
 		f.data = append(f.data, p[:len(p)/2]...)
 		return len(p) / 2, syscall.ENOSPC

@@ -82,7 +82,6 @@ func startNode(cfg config) (*node, error) {
 	if n.bugs.has(bugSecond5) {
 		machine = leaving
 	}
-	machine = n.withFourthSet(machine)
 	if n.raft, err = raft.NewRaft(rc, machine, n.logs, n.stable, n.snapshots, cfg.transport); err != nil {
 		return nil, err
 	}
@@ -91,9 +90,6 @@ func startNode(cfg config) (*node, error) {
 	go n.watchLeadership(ctx, leadership)
 	if n.bugs.has(bugSecond5) {
 		go leaving.shutDownOnRemoval(ctx, n.raft)
-	}
-	if n.bugs.has(bugFourth5) {
-		go n.shutDownOnFatalError(ctx)
 	}
 	return n, nil
 }

@@ -25,15 +25,13 @@ type snapshotStore struct {
 	writing  ioLock // held by the open sink
 	leftover bool   // only with bugThird3: a temporary file was there at the start
 
-	fatal chan struct{} // only bugFourth5 signals on it
-
 	mu     sync.Mutex
 	newest *storedSnapshot
 	recent []*storedSnapshot // Raft may open a snapshot just after a newer one arrived
 }
 
 func openSnapshotStore(d disk, bugs bugSet) (*snapshotStore, error) {
-	s := &snapshotStore{disk: d, bugs: bugs, writing: newIOLock(), fatal: make(chan struct{}, 1)}
+	s := &snapshotStore{disk: d, bugs: bugs, writing: newIOLock()}
 	if bugs.has(bugThird3) {
 		_, s.leftover, _ = readIfExists(d, snapshotFile+".tmp")
 	}
@@ -123,7 +121,6 @@ type snapshotSink struct {
 	name     string
 	file     file // nil once closed or cancelled
 	isNewest bool
-	own      bool // not from the leader; set only with bugFourth4 or bugFourth5
 }
 
 func (k *snapshotSink) ID() string                  { return k.meta.ID }
@@ -143,11 +140,6 @@ func (k *snapshotSink) Close() error {
 		return nil
 	}
 	defer k.Cancel()
-	if k.store.bugs.has(bugFourth5) {
-		if err := k.refuseDuplicate(); err != nil {
-			return err
-		}
-	}
 	k.meta.Size = int64(k.data.Len())
 	snap := &storedSnapshot{Meta: k.meta, Data: k.data.Bytes()}
 	if k.isNewest {

@@ -52,9 +52,6 @@ func (n *Node) ClientHandler() http.Handler {
 func (n *Node) PeerHandler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /raft", n.net.receive)
-	if n.cfg.Bugs.has(bugFourth4) {
-		mux.HandleFunc("POST /chunk", n.net.receiveChunk)
-	}
 	mux.Handle("POST /forward", n.commandHandler(n.execute))
 	return mux
 }
@@ -152,7 +149,6 @@ func (n *Node) status(ctx context.Context, digest bool) (Status, bool) {
 		status.First, _ = n.log.FirstIndex()
 		status.Last, _ = n.log.LastIndex()
 		if digest {
-			n.finishLoading()
 			status.Digest = fmt.Sprintf("%x", sha256.Sum256(toJSON(n.store)))
 		}
 		done <- status

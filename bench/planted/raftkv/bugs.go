@@ -39,12 +39,6 @@ const (
 	bugThird3 Bug = "third-3"
 	bugThird4 Bug = "third-4"
 	bugThird5 Bug = "third-5"
-
-	bugFourth1 Bug = "fourth-1"
-	bugFourth2 Bug = "fourth-2"
-	bugFourth3 Bug = "fourth-3"
-	bugFourth4 Bug = "fourth-4"
-	bugFourth5 Bug = "fourth-5"
 )
 
 var allBugs = []Bug{
@@ -55,7 +49,6 @@ var allBugs = []Bug{
 	bugBlockingSend, bugCommitBeforeSnapshot, bugSnapshotPredatesMember,
 	bugSecond1, bugSecond2, bugSecond3, bugSecond4, bugSecond5,
 	bugThird1, bugThird2, bugThird3, bugThird4, bugThird5,
-	bugFourth1, bugFourth2, bugFourth3, bugFourth4, bugFourth5,
 }
 
 // A BugSet holds the bugs that are switched on. It implements flag.Value.

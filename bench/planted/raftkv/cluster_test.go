@@ -40,7 +40,6 @@ type faults struct {
 	forwarded func() error             // runs when a forward has been served; an error loses the answer
 	frozen    uint64                   // this node's clock stands still
 	write     func(id uint64, name string) error
-	served    func(to uint64, path string) // runs when a peer's request has been served
 }
 
 type cluster struct {
@@ -139,26 +138,15 @@ func (c *cluster) kill(ids ...uint64) {
 	synctest.Wait()
 }
 
-// cutPower kills nodes and takes from each wal what was not synced. A wal
-// whose name was not synced gives way to the one that it replaced.
+// cutPower kills nodes and takes from each wal what was not synced.
 func (c *cluster) cutPower(ids ...uint64) {
 	c.kill(ids...)
 	for _, id := range ids {
-		current, _ := os.Stat(c.wal(id))
-		durable, err := os.Stat(c.wal(id) + durableSuffix)
-		if err == nil && !os.SameFile(current, durable) {
-			err = os.Rename(c.wal(id)+durableSuffix, c.wal(id))
-		} else {
-			err = os.Truncate(c.wal(id), c.synced[c.wal(id)])
-		}
-		if err != nil {
+		if err := os.Truncate(c.wal(id), c.synced[c.wal(id)]); err != nil {
 			c.t.Fatal(err)
 		}
 	}
 }
-
-// durableSuffix marks a link to the file that was the wal when its directory was last synced.
-const durableSuffix = ".durable"
 
 type testFile struct {
 	*os.File
@@ -176,10 +164,6 @@ func (f *testFile) Write(data []byte) (int, error) {
 }
 
 func (f *testFile) Sync() error {
-	if wal := f.c.wal(f.id); f.Name() == filepath.Dir(wal) {
-		os.Remove(wal + durableSuffix)
-		return os.Link(wal, wal+durableSuffix)
-	}
 	info, err := f.Stat()
 	if err == nil {
 		f.c.mu.Lock()
@@ -218,9 +202,6 @@ func (c *cluster) RoundTrip(r *http.Request) (*http.Response, error) {
 	time.Sleep(time.Millisecond)
 	w := httptest.NewRecorder()
 	n.PeerHandler().ServeHTTP(w, r)
-	if f.served != nil {
-		f.served(to, r.URL.Path)
-	}
 	if r.URL.Path == "/forward" && f.forwarded != nil {
 		if err := f.forwarded(); err != nil {
 			return nil, err

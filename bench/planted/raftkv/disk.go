@@ -86,7 +86,7 @@ func openDisk(cfg Config) (*disk, *recovered, error) {
 		return nil, nil, err
 	}
 	// What a killed process wrote may still be only in the page cache.
-	if err := errors.Join(d.wal.Sync(), d.syncDir(cfg.Dir), d.syncDir(filepath.Dir(filepath.Clean(cfg.Dir)))); err != nil {
+	if err := errors.Join(d.wal.Sync(), syncDir(cfg.Dir), syncDir(filepath.Dir(filepath.Clean(cfg.Dir)))); err != nil {
 		return nil, nil, err
 	}
 	stale := r.reconcile()
@@ -238,14 +238,11 @@ func (d *disk) replace(name string, data []byte) error {
 	if err := os.Rename(d.path(name+".tmp"), d.path(name)); err != nil {
 		return err
 	}
-	if name == "wal" && d.cfg.Bugs.has(bugFourth1) {
-		return nil
-	}
-	return d.syncDir(d.cfg.Dir)
+	return syncDir(d.cfg.Dir)
 }
 
-func (d *disk) syncDir(path string) error {
-	dir, err := d.cfg.OpenFile(path, os.O_RDONLY)
+func syncDir(path string) error {
+	dir, err := os.Open(path)
 	if err != nil {
 		return err
 	}

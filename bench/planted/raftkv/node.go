@@ -41,7 +41,6 @@ type Node struct {
 	quotaUsed int           // by proposals; only bugSecond5 limits it
 	elected   chan struct{} // only bugSecond4 closes it
 	third     thirdState
-	fourth    fourthState
 }
 
 // NewNode recovers a node from its data directory, or makes a new one.
@@ -59,12 +58,6 @@ func NewNode(cfg Config) (*Node, error) {
 	n.net = newTransport(n)
 	if found.snapshot != nil {
 		if err := n.restore(found.snapshot); err != nil {
-			return nil, err
-		}
-	}
-	n.fourth.commitAtStart = found.hard.GetCommit()
-	if cfg.Bugs.has(bugFourth5) {
-		if err := n.openData(); err != nil {
 			return nil, err
 		}
 	}
@@ -90,9 +83,6 @@ func NewNode(cfg Config) (*Node, error) {
 // Run drives Raft until Stop is called or the disk fails.
 func (n *Node) Run() error {
 	defer func() { n.Stop(); n.disk.wal.Close() }()
-	if n.fourth.data != nil {
-		defer n.fourth.data.Close()
-	}
 	for {
 		for n.raft.HasReady() {
 			if err := n.handle(n.raft.Ready()); err != nil {
@@ -156,11 +146,6 @@ func (n *Node) handle(rd raft.Ready) error {
 	n.log.Append(rd.Entries)
 	n.trackWrites(rd.Entries)
 	n.send(rd.Messages)
-	if n.cfg.Bugs.has(bugFourth5) {
-		if err := n.storeData(rd.CommittedEntries); err != nil {
-			return err
-		}
-	}
 	for _, e := range rd.CommittedEntries {
 		if err := n.apply(e); err != nil {
 			return err
@@ -220,7 +205,6 @@ func (n *Node) reportSent(m *pb.Message, delivered bool) {
 }
 
 func (n *Node) apply(e *pb.Entry) error {
-	n.finishLoading()
 	n.applied, n.appliedTerm = e.GetIndex(), e.GetTerm()
 	c, change, err := decodeEntry(e)
 	r := Result{Code: codeOK}
@@ -228,10 +212,8 @@ func (n *Node) apply(e *pb.Entry) error {
 	case err != nil:
 		return err
 	case change != nil:
-		// The founders' entries have no id.
-		r = n.changeMembers(c, change, n.cfg.Bugs.has(bugFourth3) && c.ID != "" && n.isReplayed(e))
+		r = n.changeMembers(c, change)
 		delete(n.third.changes, c.ID)
-	case n.cfg.Bugs.has(bugFourth5) && n.isReplayed(e) && !n.fourth.stored[e.GetIndex()]:
 	case c.Op != "" && n.cfg.Bugs.has(bugThird2):
 		r = n.applyOnce(c)
 	case c.Op != "":
@@ -265,7 +247,7 @@ func decodeEntry(e *pb.Entry) (c Command, change *pb.ConfChange, err error) {
 	return c, change, err
 }
 
-func (n *Node) changeMembers(c Command, change *pb.ConfChange, skipRaft bool) Result {
+func (n *Node) changeMembers(c Command, change *pb.ConfChange) Result {
 	if c.Op == "add" {
 		n.store.Members[c.Node] = c.Addr
 		n.net.setAddr(c.Node, c.Addr)
@@ -278,9 +260,7 @@ func (n *Node) changeMembers(c Command, change *pb.ConfChange, skipRaft bool) Re
 	} else {
 		delete(n.store.Members, c.Node)
 	}
-	if !skipRaft {
-		n.conf = n.raft.ApplyConfChange(change)
-	}
+	n.conf = n.raft.ApplyConfChange(change)
 	return Result{Code: codeOK}
 }
 
@@ -317,11 +297,6 @@ func (n *Node) snapshot(keep uint64) error {
 		if err := n.disk.saveSnapshot(snap, after); err != nil {
 			return err
 		}
-		if n.cfg.Bugs.has(bugFourth5) {
-			if err := n.fourth.data.Truncate(0); err != nil {
-				return err
-			}
-		}
 		n.snapIndex = n.applied
 		log.Printf("saved a snapshot at index %d", n.snapIndex)
 	}
@@ -343,12 +318,8 @@ func (n *Node) install(rd raft.Ready) error {
 	}
 	n.displaceWrites(1)
 	log.Printf("installed a snapshot at index %d", rd.Snapshot.GetMetadata().GetIndex())
-	n.finishLoading()
 	before := n.conf
 	err := n.restore(rd.Snapshot)
-	if err == nil && n.cfg.Bugs.has(bugFourth2) {
-		n.loadInBackground(rd.Snapshot)
-	}
 	if n.cfg.Bugs.has(bugSecond3) {
 		n.conf = before
 	}

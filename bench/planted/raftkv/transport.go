@@ -24,8 +24,6 @@ type transport struct {
 
 	mu    sync.Mutex
 	addrs map[uint64]string
-
-	chunks chunkState // only with bugFourth4
 }
 
 func newTransport(n *Node) *transport {
@@ -83,9 +81,6 @@ func (t *transport) deliverAndReport(batch []*pb.Message) {
 }
 
 func (t *transport) deliver(batch []*pb.Message) bool {
-	if batch[0].GetType() == pb.MsgSnap && t.node.cfg.Bugs.has(bugFourth4) {
-		return t.deliverInChunks(batch[0])
-	}
 	var body []byte
 	for _, m := range batch {
 		body = appendRecord(body, kindMessage, m)
