@@ -38,6 +38,16 @@ def test_a_key_whose_values_may_come_again_or_add_up_gets_one_large_value():
     assert [len(sent(spelling, "append", 2, item)) for item in ("1;", "2;")] == [LARGE.size, 2]
 
 
+def test_an_append_that_is_repeated_after_its_success_is_short():
+    spelling, op = always_large(), Invocation("append", 1, "5;")
+    lengths = []
+    for has_succeeded in (False, True, True):
+        request, forms = spelling.spell(op)
+        spelling.note(op, forms, has_succeeded=has_succeeded)
+        lengths.append(len(request.value))
+    assert lengths == [LARGE.size, LARGE.size, 2]
+
+
 def test_answers_get_the_short_values_back():
     spelling, get = always_large(), Invocation("get", 1)
     item, value = sent(spelling, "append", 1, "5;"), sent(spelling, "put", 2, 7)

@@ -174,9 +174,15 @@ class Spelling:
         return self._keys[key]
 
     def note(self, op: Invocation, forms: list[Form], *, has_succeeded: bool) -> None:
-        """Take the outcome of a request. After a bulky one has failed, the key's new values are short."""
-        if not has_succeeded and any(form.size > BULKY for form in forms):
-            self.unique_keys.discard(op.key)
+        """Take the outcome of a request. After a bulky one has failed, the key's new values are short.
+
+        A probe may repeat an append that has succeeded. Its value is then short, or the key would grow without a limit.
+        """
+        if any(form.size > BULKY for form in forms):
+            if not has_succeeded:
+                self.unique_keys.discard(op.key)
+            elif op.f == "append" and self.argument is None:
+                self._values[op.key, op.value] = None
         for form in forms if has_succeeded and op.f not in self._reads else ():
             for listener in self.listeners:
                 listener(form)
