@@ -105,6 +105,8 @@ def _play_parts(session: Session, parts: Combination, point: str | None, unfinis
             if parts.then != "votes" or session.rng.choice((False, True)):  # queries may add to the node's log
                 _ask(stage)
             before_return, while_away = session.watch(node, status=False), watch.operations()
+            if while_away and point is None and parts.back != "plain" and watch.took_snapshot():
+                while_away = {name: count for name, count in while_away.items() if count > 1}  # its own is no timer
             armed = point and returning.enter_context(session.arm(node, point, fail=parts.back != "crash"))
         session.reached(node, _absence(stage), tail=len(stage.commands), changed=len(stage.changed))
         if armed:
