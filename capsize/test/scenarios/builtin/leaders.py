@@ -124,7 +124,9 @@ def transferring_leader(session: Session) -> None:
         each.query(old)
         with session.cut(old, shape="deaf") if session.tries == 1 else session.delay(old, delay_ms):
             transfer = session.beside(partial(_hand_over, session, old, heir))
-            new = session.leader(within_s=election_s, without=old)  # too soon for a timeout: `old` sends heartbeats
+            within_s = election_s / 2 if session.tries == 1 else election_s  # too soon for a timeout
+            new = session.leader(within_s=within_s, without=old)
+            session.require(new is heir, f"{old.name} did not hand over to {heir.name}")
             session.require(each.add(new), f"no command succeeded under {new.name}")
             query = session.beside(partial(each.query, old))
             is_unaware = session.tries == 1 or _is_in_earlier_term(session, old, new)
