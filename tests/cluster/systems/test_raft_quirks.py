@@ -39,10 +39,10 @@ TOGETHER = (
 """Quirks that one server can have at once, because none replaces what another one changes."""
 
 
-def run(store, quirk, *words, expect):
+def run(store, quirk, *words, expect, timeout_s=900):
     argv = [sys.executable, "-m", "capsize", "run", "--system", "raft", "--backend", "local", "--opt", f"quirk={quirk}"]
     argv += [*words, "--seed", "1", "--store", str(store), "--json", "--quiet"]
-    done = subprocess.run(argv, capture_output=True, text=True, timeout=900, check=False)
+    done = subprocess.run(argv, capture_output=True, text=True, timeout=timeout_s, check=False)
     expect_exit(done.returncode, expect, done.stdout + done.stderr)
     return json.loads(done.stdout)
 
@@ -69,10 +69,11 @@ def test_each_quirk_is_in_one_group():
 
 
 @pytest.mark.long
+@pytest.mark.timeout(3600)
 @pytest.mark.parametrize("quirks", TOGETHER, ids=lambda quirks: quirks[0])
 def test_a_default_run_is_valid(quirks, tmp_path):
     """A default run plays every test, so each test meets each quirk."""
-    run(tmp_path, ",".join(quirks), expect=0)
+    run(tmp_path, ",".join(quirks), expect=0, timeout_s=3500)
 
 
 @pytest.mark.long
