@@ -33,7 +33,7 @@ HEAL_TRIES = 3
 HEAL_AGAIN_S = 0.5
 MAX_REASONS = 3
 ASKED = 4
-"""How often a declined request is sent again: another change may be in progress."""
+"""How often a declined request is sent again: another change may be in progress, or another node may do."""
 
 
 class Injection(Targeting):
@@ -88,6 +88,7 @@ class Injection(Targeting):
                 self.skip(declined)
                 return
             before = {"declined": declined}
+            self._declined_for.add(plan.targets[-1:])
 
     # -- injecting ---------------------------------------------------------------------------------------------
     def _inject_and_heal(

@@ -41,6 +41,8 @@ OF_ANY_GROUP = frozenset({"status", "failpoints", "arm"})
 """A fault that needs other hooks aims at the main group, because those hooks speak of it."""
 QUEUED_WAIT_S = 10.0
 """How long a required step of a queue waits for a target."""
+DRAWS = 20
+"""How often a declined fault draws its targets again, to find other ones."""
 
 
 class Intent(NamedTuple):
@@ -109,6 +111,8 @@ class Targeting:
             self._line["until"] = step.until.to_json()
         self._intent: dict[str, Any] = {}
         self._intended = False
+        self._declined_for: set[tuple[str, ...]] = set()
+        """The last target of each plan that the system declined. For a transfer, that is the new leader."""
         self._group: str | None = None
         self._of_role: tuple[str, ...] | None = None
         if step.role is not None:
@@ -220,11 +224,10 @@ class Targeting:
     def _reserve(self, situation: Situation) -> Plan | Skip:
         """Choose and reserve the targets in this situation, without waiting."""
         fault, shared = self.fault, self.shared
-        rng = stream(shared.seed, "target", self.step.kind, self.step.nth)
         cost: dict[str, Any] = {}
         with shared.planning:
             situation = replace(situation, away=shared.active.away)
-            plan = self._wait_for_outage() or self._wait_for_turn() or fault.plan(situation, rng, shared.active)
+            plan = self._wait_for_outage() or self._wait_for_turn() or self._draw_plan(situation)
             if isinstance(plan, Plan) and self._of_role and not set(plan.targets) <= set(self._of_role):
                 plan = Skip(f"it would hit {', '.join(plan.targets)}, and not only the role {self.step.role}")
             if isinstance(plan, Plan) and self._restarts_with_state() and shared.active.asks:
@@ -257,6 +260,16 @@ class Targeting:
         self._intent = {"leader": situation.leader, "term": situation.term, **cost}
         if self._group is not None:
             self._intent["group"] = self._group
+        return plan
+
+    def _draw_plan(self, situation: Situation) -> Plan | Skip:
+        """Return the fault's plan. If possible, it aims at a node for which the system has not declined it."""
+        rng = stream(self.shared.seed, "target", self.step.kind, self.step.nth)
+        plan = self.fault.plan(situation, rng, self.shared.active)
+        for _ in range(DRAWS):
+            if isinstance(plan, Skip) or plan.targets[-1:] not in self._declined_for:
+                break
+            plan = self.fault.plan(situation, rng, self.shared.active)
         return plan
 
     def _spares_all_groups(self, cuts: Cuts, gone: Collection[str]) -> bool:

@@ -353,6 +353,22 @@ def test_a_system_that_declines_at_first_is_asked_again() -> None:
     assert stage.lines[1][1]["detail"]["declined"] == "another change is under way"
 
 
+def test_a_fault_that_is_declined_for_some_nodes_goes_to_another_one() -> None:
+    asked: list[tuple[str, ...]] = []
+
+    class Choosy(Kill):
+        def inject(self, number: int, plan: Any, active: Any) -> Any:
+            asked.append(plan.targets)
+            if len(set(asked)) < 3:
+                raise Declined("not this node")
+            return super().inject(number, plan, active)
+
+    stage = OnFakes(Choosy("one"))
+    stage.play()
+    assert sorted(asked) == [("n1",), ("n2",), ("n3",)]
+    assert stage.line("probe")["landed"] is True
+
+
 def test_of_two_faults_that_found_a_disk_free_at_the_same_moment_one_gets_it_and_the_other_touches_nothing() -> None:
     world = World(3)
     active = ActiveFaults(nodes_of(world), lambda node: None)
