@@ -37,7 +37,7 @@ from capsize.cluster.backends.ssh_connection import (
 )
 from capsize.cluster.fetch.platforms import PROBE, Platform
 from capsize.cluster.node import FIRST_PORT, Node, names_of
-from capsize.errors import BackendError, UsageError
+from capsize.errors import BackendError, UsageError, in_words
 from capsize.supervisor import SupervisedThread
 
 log = logging.getLogger(__name__)
@@ -165,7 +165,7 @@ class SshBackend(Backend):
                 raise BackendError(reason or "the agent did not answer")
             healed = [str(word) for word in json.loads(greeting).get("healed", ())]
         except (BackendError, paramiko.SSHException, OSError, EOFError, ValueError) as error:
-            raise BackendError(f"{name}: the agent is gone: the connection was lost, and {error}") from None
+            raise BackendError(f"{name}: the agent is gone: the connection was lost ({in_words(error)})") from None
         lost = f"{name}: the ssh connection was lost for {time.monotonic() - began:.1f} s"
         log.warning("%s; healed meanwhile: %s", lost, ", ".join(healed) or "nothing")
         if healed:

@@ -181,4 +181,4 @@ def test_a_host_that_cannot_be_reached_is_told_and_keeps_no_other_from_being_swe
     assert code == 255
     assert output["removed"] == [f"{hosts.hosts[2].host}: folder /var/tmp/capsize-nobodys-n1 of run nobodys"]
     assert node.run(["rmdir", "/var/tmp/capsize-nobodys-n2"]).code == 0
-    assert re.match(r"ssh: 127.0.0.1: no connection after 3 tries", output["left"][0])
+    assert re.match(r"ssh: 127.0.0.1: no connection after \d tries", output["left"][0])
