@@ -29,6 +29,8 @@ def _recover(session: DoctorSession, fault: Fault, advice: str) -> Iterator[Chec
     require(session.adapter, *fault.hooks)
     if len(session.nodes) < fault.least_nodes:
         raise Declined(f"it needs {fault.least_nodes} nodes")
+    if not session.test.plan.workload.takes_rollbacks():
+        raise Declined("it may lose writes, so no run of this workload plays it")
     key, value = session.key(), session.number()
     session.store(key, value)
     lines = _inject(session, fault)

@@ -53,7 +53,7 @@ class Maelstrom(System, KeepsClients):
     }
 
     left_out = {  # noqa: RUF012
-        **{hook: f"--opt hooks does not name {hook}" for hook in HOOKS},
+        **dict.fromkeys(HOOKS, "--opt hooks does not offer that"),
         "status": "no message of the program shows a leader (docs/how-to/maelstrom.md)",
     }
     if_ended = "if it ended at a request that it does not know, name its workload with -w (docs/how-to/maelstrom.md)"

@@ -126,7 +126,9 @@ def test_all_checks_work_without_write(workload):
     assert bad(examination) == {}
     without_hooks = {"groups", "replica", "dump-log"}
     for_other_clients = {"answers", "lost-answers", "replies"}
-    assert passed(examination) >= CHECKS.keys() - without_hooks - for_other_clients | {"lost-answer", "timeout"}
+    never_played = {"recover-quorum", "restore"} if workload is OneBooth else set()
+    expected = CHECKS.keys() - without_hooks - for_other_clients - never_played
+    assert passed(examination) >= expected | {"lost-answer", "timeout"}
 
 
 @SLOW
