@@ -49,11 +49,16 @@ class KeptHosts:
                 surplus.append(self._idle.pop(next(iter(self._idle))))
         _remove(surplus)
 
+    def clear(self) -> None:
+        """Remove the hosts that wait now."""
+        with self._lock:
+            idle, self._idle = self._idle, {}
+        _remove(list(idle.values()))
+
     def close(self) -> None:
         """Remove all hosts, also those that are put back later."""
-        with self._lock:
-            idle, self._idle, self._is_closed = self._idle, {}, True
-        _remove(list(idle.values()))
+        self._is_closed = True
+        self.clear()
         self.forks.close()
 
 

@@ -169,6 +169,7 @@ def imitate(python: str) -> None:
             vars(importlib.import_module(module)).pop(name, None)
     for name in ("stat", "lstat", "readlink"):
         setattr(os, name, hiding(getattr(os, name)))
+    os.process_cpu_count = os.cpu_count  # as `os` chooses without sched_getaffinity
     renumber_signals()
     platform.system = lambda: "Darwin" if is_capsize(sys._getframe(1).f_globals) else "Linux"
     sys.executable = python

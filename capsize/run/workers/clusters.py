@@ -21,6 +21,7 @@ from statistics import fmean
 from typing import Any
 
 from capsize.class_loader.scope import current_scope
+from capsize.cluster.backends.reuse import kept_hosts
 from capsize.cluster.backends.run_manifest import RunManifest, run_manifests
 from capsize.cluster.loading.find import load
 from capsize.config import RunConfig
@@ -160,6 +161,8 @@ class ClusterWorkers:
             self.stay_alone(f"the adapter cannot be sent to another process ({in_words(error)})")
         else:
             self._is_parallel = True
+            if kept := kept_hosts():
+                kept.clear()  # this process starts no further cluster
 
     def foreign_since(self, began_s: float) -> frozenset[str]:
         """Return the foreign resources that the workers' clusters were seen to use since that time."""

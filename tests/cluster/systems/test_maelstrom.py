@@ -542,7 +542,8 @@ def test_a_program_that_ends_at_an_unknown_request_gets_the_advice_to_name_its_w
 def test_a_leader_that_is_cut_off_and_answers_reads_is_found_by_default(reads: str, code: int, tmp_path: Path) -> None:
     raft = Path(__file__).parents[2] / "fakes" / "student_raft.py"
     words = ["run", "--bin", f"{sys.executable} {raft}{reads}", "--seed", "1", "--stop-at-anomaly"]
-    words += ["-k", "not large"]  # each message repeats all unconfirmed entries, so large values stall this Raft
+    if code == 0:  # large values stall this Raft, because each message repeats all unconfirmed entries
+        words += ["-k", "random", "-k", "old-leader:paused", "-k", "leader/late"]
     expect_exit(invoke([*words, "--store", str(tmp_path)]), code)
 
 
