@@ -19,7 +19,7 @@ innermost: dict[int, Interruption] = {}
 """The innermost interruption of each thread. Signals reach only the main thread; for others, call its `end`."""
 
 
-class Interrupted(BaseException):
+class Interrupted(KeyboardInterrupt):
     """Raised in the main thread if a signal comes before there is anything to check. `by` is the signal's name."""
 
     def __init__(self, by: str) -> None:
@@ -111,8 +111,10 @@ def interruptible() -> Generator[Interruption]:
     if caught and signal.getsignal(signal.SIGHUP) == signal.SIG_IGN:  # under `nohup`
         caught.remove(signal.SIGHUP)
     with watching() as interruption:
-        before = {number: signal.signal(number, interruption.on_signal) for number in caught}
+        before = {number: signal.getsignal(number) for number in caught}
         try:
+            for number in caught:
+                signal.signal(number, interruption.on_signal)
             yield interruption
         finally:
             for number, handler in before.items():

@@ -2,8 +2,8 @@
 
 import gc
 import itertools
-from collections.abc import Mapping, Sequence
-from contextlib import closing
+from collections.abc import Generator, Mapping, Sequence
+from contextlib import closing, contextmanager
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
@@ -100,14 +100,11 @@ def _attempt(
     *,
     trial: _CannotSkip | None,
 ) -> Finished:
-    with interruptible() as interruption:
-        try:
-            plan = plan_test(config, setup)
-            record = TestRecord(plan, root, argv=argv)
-            test = RunningTest(plan, record, listener=listener, interruption=interruption)
-            test.open(open_backend)
-        except Interrupted as interrupted:
-            raise _ended_early(interrupted.by) from None
+    with _ending_early(), interruptible() as interruption:
+        plan = plan_test(config, setup)
+        record = TestRecord(plan, root, argv=argv)
+        test = RunningTest(plan, record, listener=listener, interruption=interruption)
+        test.open(open_backend)
         with closing(test):
             scenarios = ScenarioPlayer(test)
             if plan.default_faults is None and not setup.is_chosen:
@@ -134,6 +131,14 @@ def _attempt(
                     report = write_reports(record.folder, test.log)
         families = record.metadata.get("families")
         return Finished(plan.config, record.folder, verdict, report, interruption.by, families, scenarios.traits())
+
+
+@contextmanager
+def _ending_early() -> Generator[None]:
+    try:
+        yield
+    except Interrupted as interrupted:
+        raise _ended_early(interrupted.by) from None
 
 
 def _ended_early(by: str) -> EndedEarly:

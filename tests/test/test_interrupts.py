@@ -8,7 +8,9 @@ import threading
 
 import pytest
 
-from capsize.test.interrupts import Interrupted, Interruption, innermost, interruptible
+from capsize.config import RunConfig
+from capsize.test.interrupts import EndedEarly, Interrupted, Interruption, innermost, interruptible
+from capsize.test.runner import run
 
 
 def test_a_signal_before_the_load_raises_and_afterwards_only_sets() -> None:
@@ -21,6 +23,20 @@ def test_a_signal_before_the_load_raises_and_afterwards_only_sets() -> None:
         signal.raise_signal(signal.SIGINT)
         assert interruption.wait(60)
         assert interruption.by == "SIGINT"
+
+
+def test_a_signal_in_the_first_moment_of_a_test_ends_it_early(tmp_path, monkeypatch) -> None:
+    install, before = signal.signal, signal.getsignal(signal.SIGINT)
+
+    def install_and_signal(number, handler):
+        monkeypatch.setattr(signal, "signal", install)
+        install(number, handler)
+        signal.raise_signal(number)
+
+    monkeypatch.setattr(signal, "signal", install_and_signal)
+    with pytest.raises(EndedEarly, match="SIGINT"):
+        run(RunConfig(seed=1), tmp_path)
+    assert signal.getsignal(signal.SIGINT) is before
 
 
 def test_a_signal_during_a_clean_up_ends_nothing_before_it_is_done() -> None:
