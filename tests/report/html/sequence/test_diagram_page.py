@@ -2,6 +2,7 @@
 
 import base64
 import json
+import re
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -52,7 +53,9 @@ def test_keys_step_through_the_diagram_and_move_the_timeline(report: Path, open_
     figure = page.locator(".stepper").first
     figure.evaluate(UNFOLD)
     steps = json.loads(figure.get_attribute("data-steps"))["steps"]
-    assert figure.locator(".told.wrong").inner_text() == "n3: #315 returns 2."
+    (anomaly,) = json.loads(report.with_name("verdict.json").read_text())["anomalies"]
+    incr, read = re.findall(r"#\d+", " ".join(anomaly["because"]))[:2]
+    assert figure.locator(".told.wrong").inner_text() == f"n3: {read} returns 2."
     assert figure.evaluate(CONTRAST) > 4.5
     assert (boxes(figure, 1)[-1], boxes(figure, 2)[-1]) == (("4", True), ("4", False)), "the whole cause"
     for number in reversed(range(len(steps) - 1)):
@@ -60,7 +63,8 @@ def test_keys_step_through_the_diagram_and_move_the_timeline(report: Path, open_
         assert figure.locator(".told").inner_text() == steps[number][1]
         assert figure.locator(".row.here").get_attribute("data-step") == str(number + 1)
         assert page.evaluate("capsize.view.cursor") == steps[number][0]
-    assert figure.locator(".told").inner_text().startswith("n3 receives #314: incr c2 1; sends “forwarded #314” to n2")
+    first = figure.locator(".told").inner_text()
+    assert first.startswith(f"n3 receives {incr}: incr c2 1; sends “forwarded {incr}” to n2")
     entries = len(boxes(figure, 1))
     page.keyboard.press(",")
     scrolled = page.evaluate("scrollY")
@@ -76,7 +80,7 @@ def test_keys_step_through_the_diagram_and_move_the_timeline(report: Path, open_
     assert figure.locator(".told").inner_text() == steps[5][1]
     page.keyboard.press("End")
     figure.locator(".told a").click()
-    assert page.url.endswith("#op-315")
+    assert page.url.endswith(f"#op-{read[1:]}")
 
 
 @pytest.mark.parametrize(("width", "media"), [(360, "screen"), (800, "screen"), (1280, "screen"), (720, "print")])
