@@ -225,7 +225,7 @@ def test_a_fault_in_the_explanations_is_noticed(
     bug: str, where: str, fault: Any, noticed: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(f"capsize.{where}", fault)
-    trial = stored_trial(bug, "short-faults")
+    trial = stored_trial(bug, "entry-gone" if where.endswith("is_gone") else "short-faults")
     assert any(re.search(noticed, text) for text in false_statements(bug, trial, tmp_path))
 
 
