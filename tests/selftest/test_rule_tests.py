@@ -158,7 +158,8 @@ def before_and_after_restart(events):
 def led_with_its_snapshot(events, stated):
     _, after = before_and_after_restart(events)
     first = next(event for event in after if event["ev"] in ("snapshot_installed", "become_leader"))
-    return first["ev"] == "become_leader" and after[0]["x"]["base"][0] == stated["base_index"]
+    base = after[0]["x"]["base"][0]
+    return first["ev"] == "become_leader" and base > 0 and stated["base_index"] in (None, base)
 
 
 def restarted_with_a_shorter_log(events, stated):
