@@ -54,8 +54,8 @@ const steppers = [...document.querySelectorAll('.talk [data-steps]')].map((figur
     for (const drawn of figure.querySelectorAll('[data-step], [data-from]')) drawn.classList.toggle('here', Number(drawn.dataset.step ?? drawn.dataset.from) === here + 1);
     const at = (step[0] / 1e6).toFixed(3);
     find('.place').replaceChildren(`Step ${here + 1} of ${steps.length}, at `, step[0] < 0 ? `${at} s` : link(`#at-${at}`, `${at} s`));
-    find('.told').replaceChildren(...step[1].split(/((?:^| )#\d+)/).flatMap((part, k) => (k % 2 ? [part.split('#')[0], link(`#op-${part.split('#')[1]}`, part.trim())] : part)));
-    find('.told').classList.toggle('wrong', find('.row.here').classList.contains('wrong'));
+    find('.step-text').replaceChildren(...step[1].split(/((?:^| )#\d+)/).flatMap((part, k) => (k % 2 ? [part.split('#')[0], link(`#op-${part.split('#')[1]}`, part.trim())] : part)));
+    find('.step-text').classList.toggle('wrong', find('.row.here').classList.contains('wrong'));
     find('.cut').textContent = parts[step[2]];
     find('.logs').replaceChildren(...table(step, steps[Math.max(0, here - 1)]));
     for (const button of figure.querySelectorAll('[data-by]')) button.setAttribute('aria-disabled', !steps[here + Number(button.dataset.by)]);

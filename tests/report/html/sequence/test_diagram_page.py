@@ -55,15 +55,15 @@ def test_keys_step_through_the_diagram_and_move_the_timeline(report: Path, open_
     steps = json.loads(figure.get_attribute("data-steps"))["steps"]
     (anomaly,) = json.loads(report.with_name("verdict.json").read_text())["anomalies"]
     incr, read = re.findall(r"#\d+", " ".join(anomaly["because"]))[:2]
-    assert figure.locator(".told.wrong").inner_text() == f"n3: {read} returns 2."
+    assert figure.locator(".step-text.wrong").inner_text() == f"n3: {read} returns 2."
     assert figure.evaluate(CONTRAST) > 4.5
     assert (boxes(figure, 1)[-1], boxes(figure, 2)[-1]) == (("4", True), ("4", False)), "the whole cause"
     for number in reversed(range(len(steps) - 1)):
         page.keyboard.press(",")
-        assert figure.locator(".told").inner_text() == steps[number][1]
+        assert figure.locator(".step-text").inner_text() == steps[number][1]
         assert figure.locator(".row.here").get_attribute("data-step") == str(number + 1)
         assert page.evaluate("capsize.view.cursor") == steps[number][0]
-    first = figure.locator(".told").inner_text()
+    first = figure.locator(".step-text").inner_text()
     assert first.startswith(f"n3 receives {incr}: incr c2 1; sends “forwarded {incr}” to n2")
     entries = len(boxes(figure, 1))
     page.keyboard.press(",")
@@ -77,9 +77,9 @@ def test_keys_step_through_the_diagram_and_move_the_timeline(report: Path, open_
     assert page.evaluate("capsize.view.cursor") == steps[2][0]
     figure.locator("[data-step='5']").click()
     page.keyboard.press("ArrowDown")
-    assert figure.locator(".told").inner_text() == steps[5][1]
+    assert figure.locator(".step-text").inner_text() == steps[5][1]
     page.keyboard.press("End")
-    figure.locator(".told a").click()
+    figure.locator(".step-text a").click()
     assert page.url.endswith(f"#op-{read[1:]}")
 
 
