@@ -11,7 +11,7 @@ from capsize.history.health_figures import HealthFigures
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Axis, Verdict, validity_name
 from capsize.report.checked import checked
-from capsize.report.checklist import checklist_lines, has_played
+from capsize.report.checklist import checklist_lines, has_played, scenarios_played
 from capsize.report.client_text import client_lines
 from capsize.report.stored_run import StoredRun
 from capsize.report.survival_text import survival_notes
@@ -70,8 +70,9 @@ def first_line(word: str, *facts: str) -> str:
 
 
 def faults_landed(verdict: Verdict) -> str:
-    """Return "faults landed 8/9 (1 skipped)", or "no faults" if the run had none."""
-    kinds = HealthFigures.of(verdict.figures).faults.values()
+    """Return "faults landed 8/9 (1 skipped)", or "no faults". A scenario is no fault, but its faults count."""
+    scenarios = scenarios_played(verdict)
+    kinds = [each for kind, each in HealthFigures.of(verdict.figures).faults.items() if kind not in scenarios]
     intended, landed = sum(kind.intended for kind in kinds), sum(kind.landed for kind in kinds)
     return f"faults landed {landed_of(landed, intended, sum(kind.skipped for kind in kinds))}" if kinds else "no faults"
 

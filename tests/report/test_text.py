@@ -151,6 +151,13 @@ def test_skipped_faults_are_not_counted_as_intended() -> None:
     assert "no faults" in text(verdict(True, faults={}))
 
 
+def test_a_scenario_is_not_counted_among_its_faults() -> None:
+    faults = HEALTH["faults"] | {"restart": {"intended": 1, "landed": 1}, "lost-tail": {"intended": 1, "skipped": 1}}
+    scenarios = {"reached": ["restart"], "not_reached": {"lost-tail": "no tail was left"}}
+    figures = {"health": HEALTH | {"faults": faults}, "scenarios": scenarios}
+    assert text(replace(verdict(True), figures=figures)).splitlines()[0].endswith("faults landed 9/9")
+
+
 def test_a_long_note_is_wrapped_and_its_command_stands_alone() -> None:
     summary, command = "not tested: " + "clock jumps, " * 30, "capsize run " + "--opt a=b " * 20 + "--seed 1"
     figures = {"untested": {"summary": summary, "commands": [{"label": "", "command": command}]}}
