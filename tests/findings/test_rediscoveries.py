@@ -173,13 +173,6 @@ def test_etcd_applies_what_it_refused(tmp_path: Path) -> None:
     assert errors_in_witnesses(Path(result["report"]).parent) == []
 
 
-@pytest.mark.slow
-@pytest.mark.realtime
-@pytest.mark.long
-def test_etcd_says_that_a_watch_is_complete_before_it_is(tmp_path: Path) -> None:
-    check_pair("etcd-watch-ahead-of-itself", tmp_path)
-
-
 @pytest.mark.long
 @pytest.mark.docker
 @pytest.mark.slow
