@@ -2,6 +2,7 @@
 all: target/1.51.0/server.jar target/1.47.4/server.jar target/java
 
 target/%/server.jar: pom.xml $(wildcard src/main/java/*.java)
+	rm -rf $(@D)
 	mvn -q -B package -Daeron=$*
 
 target/java:

@@ -13,7 +13,7 @@
   <dependencies>
     <dependency>
       <groupId>io.aeron</groupId>
-      <artifactId>aeron-all</artifactId>
+      <artifactId>aeron-cluster</artifactId>
       <version>${aeron}</version>
     </dependency>
     <dependency>
@@ -22,6 +22,21 @@
       <version>2.11.0</version>
     </dependency>
   </dependencies>
+
+  <profiles>
+    <!-- The Agrona that this release brings does not run on Java 25. -->
+    <profile>
+      <id>newer-agrona</id>
+      <activation><property><name>aeron</name><value>1.47.4</value></property></activation>
+      <dependencies>
+        <dependency>
+          <groupId>org.agrona</groupId>
+          <artifactId>agrona</artifactId>
+          <version>2.2.4</version>
+        </dependency>
+      </dependencies>
+    </profile>
+  </profiles>
 
   <build>
     <finalName>server</finalName>
