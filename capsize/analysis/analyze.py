@@ -187,7 +187,7 @@ def _explain_weak_history(history: History, consistency: ConsistencyModel) -> st
 
 def _refuse_some_without_key(history: History, model: Model[Any]) -> None:
     """Raise UsageError if only some operations have a key: the others would be checked as a separate object."""
-    keyless = next((len(part) for key, part in history.by_key() if key is None), 0)
+    keyless = next((len(rows) for key, rows in history.split() if key is None), 0)
     if type(model).partition is Model.partition and 0 < keyless < len(history):
         raise UsageError(
             f"{history.source}: {keyless:,} of {len(history):,} operations have no key, but the others do; expected a "
