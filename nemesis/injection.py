@@ -88,7 +88,7 @@ class Injection(Targeting):
                 self.skip(declined)
                 return
             before = {"declined": declined}
-            self._declined_for.add(plan.targets[-1:])
+            self._declined_in[plan.targets[-1:]] = tries
 
     # -- injecting ---------------------------------------------------------------------------------------------
     def _inject_and_heal(

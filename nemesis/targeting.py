@@ -42,7 +42,7 @@ OF_ANY_GROUP = frozenset({"status", "failpoints", "arm"})
 QUEUED_WAIT_S = 10.0
 """How long a required step of a queue waits for a target."""
 DRAWS = 20
-"""How often a declined fault draws its targets again, to find other ones."""
+"""How often a declined fault draws its targets, to find other ones."""
 
 
 class Intent(NamedTuple):
@@ -111,8 +111,8 @@ class Targeting:
             self._line["until"] = step.until.to_json()
         self._intent: dict[str, Any] = {}
         self._intended = False
-        self._declined_for: set[tuple[str, ...]] = set()
-        """The last target of each plan that the system declined. For a transfer, that is the new leader."""
+        self._declined_in: dict[tuple[str, ...], int] = {}
+        """The latest try that the system declined, by the plan's last target: for a transfer, the new leader."""
         self._group: str | None = None
         self._of_role: tuple[str, ...] | None = None
         if step.role is not None:
@@ -263,14 +263,15 @@ class Targeting:
         return plan
 
     def _draw_plan(self, situation: Situation) -> Plan | Skip:
-        """Return the fault's plan. If possible, it aims at a node for which the system has not declined it."""
+        """Return the fault's plan. It aims at a node for which the system has declined it never, or longest ago."""
         rng = stream(self.shared.seed, "target", self.step.kind, self.step.nth)
-        plan = self.fault.plan(situation, rng, self.shared.active)
+        declined: list[Plan] = []
         for _ in range(DRAWS):
-            if isinstance(plan, Skip) or plan.targets[-1:] not in self._declined_for:
-                break
             plan = self.fault.plan(situation, rng, self.shared.active)
-        return plan
+            if isinstance(plan, Skip) or plan.targets[-1:] not in self._declined_in:
+                return plan
+            declined.append(plan)
+        return min(declined, key=lambda plan: self._declined_in[plan.targets[-1:]])
 
     def _spares_all_groups(self, cuts: Cuts, gone: Collection[str]) -> bool:
         """Return whether every named group would keep its quorum."""

@@ -35,14 +35,16 @@ pytestmark = pytest.mark.realtime
 class OnFakes:
     """A nemesis on a world of three, whose lines are kept."""
 
-    def __init__(self, *faults: Fault, at_s: float = 0.0, duration_s: float = 0.15, world: World | None = None) -> None:
+    def __init__(
+        self, *faults: Fault, at_s: float = 0.0, duration_s: float = 0.15, world: World | None = None, seed: int = 7
+    ) -> None:
         self.world = world or World(3)
         for name in self.world.names:
             self.world.alive[name] = True
         self.lines: list[tuple[str, Mapping[str, Any]]] = []
         steps = [Step(at_s, duration_s, fault.word, number, fault) for number, fault in enumerate(faults)]
         self.nemesis = Nemesis(
-            Schedule(tuple(steps), 7),
+            Schedule(tuple(steps), seed),
             ActiveFaults(nodes_of(self.world), self.restart),
             record=lambda word, value: self.lines.append((word, value)),
             leader=lambda: (self.world.leader(), 1),
@@ -367,6 +369,20 @@ def test_a_fault_that_is_declined_for_some_nodes_goes_to_another_one() -> None:
     stage.play()
     assert sorted(asked) == [("n1",), ("n2",), ("n3",)]
     assert stage.line("probe")["landed"] is True
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_a_fault_that_is_declined_for_all_nodes_returns_to_the_first_one(seed) -> None:
+    asked: list[tuple[str, ...]] = []
+
+    class Refusing(Kill):
+        def inject(self, number: int, plan: Any, active: Any) -> Any:
+            asked.append(plan.targets)
+            raise Declined("not now")
+
+    OnFakes(Refusing("one"), seed=seed).play()
+    assert sorted(asked[:3]) == [("n1",), ("n2",), ("n3",)]
+    assert asked[3:] == asked[:1]
 
 
 def test_of_two_faults_that_found_a_disk_free_at_the_same_moment_one_gets_it_and_the_other_touches_nothing() -> None:
