@@ -4,9 +4,19 @@ from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
+from capsize.history.suite_record import Result
 from capsize.run.loop import Job
 from capsize.run.result import TestResult
-from capsize.run.retries import Again, Confirmed, EndedTry, confirmed_by, further_try, result_of, shared_resources
+from capsize.run.retries import (
+    MISSES_ALONE,
+    Again,
+    Confirmed,
+    EndedTry,
+    confirmed_by,
+    further_try,
+    result_of,
+    shared_resources,
+)
 from capsize.run.test import Test, seed_for
 from capsize.run.workers import Workers
 from capsize.run.workers.clusters import ClusterWorkers
@@ -33,6 +43,7 @@ class FurtherTries[T: Try]:
         self.waiting: deque[T] = deque()
         self.confirmed: set[Confirmed] = set()
         self._matters = matters
+        self._misses_alone = 0
 
     def add(
         self,
@@ -51,10 +62,16 @@ class FurtherTries[T: Try]:
         foreign = workers.foreign_since(job.began_s) if isinstance(workers, ClusterWorkers) else frozenset[str]()
         job.tries += (EndedTry(result, job.had_company, job.again, bool(other_snapshots), foreign),)
         self.confirmed |= confirmed_by(job.tries)
+        self._misses_alone += job.again == Again.OTHER_SEED and result.result == Result.MISSED
+        if self._misses_alone >= MISSES_ALONE:
+            self.confirmed.add(Confirmed.MISSES)
         if (shared := shared_resources(job.tries)) and isinstance(workers, ClusterWorkers):
             workers.stay_alone(f"all clusters use {min(shared)}")
         settled = [each for each in self.waiting if further_try(each.tries, self.confirmed) is None]
         self.waiting = deque(each for each in self.waiting if each not in settled)
+        for each in self.waiting:
+            if further_try(each.tries, self.confirmed) == Again.OTHER_SEED_IN_COMPANY:
+                each.again = Again.OTHER_SEED_IN_COMPANY
         again = further_try(job.tries, self.confirmed, after_miss=after_miss)
         if again is None or not any(self._matters(each.played) for each in job.tries):
             return self._with_results([job, *settled])
@@ -85,4 +102,4 @@ def _varied(test: Test, again: Again, number: int, options: Mapping[str, str]) -
     config = replace(test.config, seed=seed_for(test.config.seed, number), options={**test.config.options, **options})
     if again == Again.OTHER_SNAPSHOTS:
         return replace(test, config=config)
-    return replace(test, config=config, setup=replace(test.setup, tries=1))  # all other workers wait for it
+    return replace(test, config=config, setup=replace(test.setup, tries=1))  # other workers may wait for it

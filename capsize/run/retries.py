@@ -15,6 +15,8 @@ from capsize.history.suite_record import Result
 from capsize.run.result import TestResult
 
 MAX_TRIES = 3
+MISSES_ALONE = 3
+"""After this many tests have missed their state alone, too, the system explains its misses better than the machine."""
 
 
 class Again(Enum):
@@ -25,6 +27,7 @@ class Again(Enum):
     """With another seed, and with the options that its scenario asks for."""
     OTHER_SEED = auto()
     """Alone, too."""
+    OTHER_SEED_IN_COMPANY = auto()
 
 
 class Confirmed(Enum):
@@ -33,6 +36,8 @@ class Confirmed(Enum):
     STALL = auto()
     FAILURE = auto()
     NO_SNAPSHOTS = auto()
+    MISSES = auto()
+    """The system misses states on a quiet machine, too, so a further try after a miss need not run alone."""
     SHARING = auto()
     """The clusters use the same file or port, so nothing counts against a test that had company."""
 
@@ -97,7 +102,10 @@ def further_try(tries: Sequence[EndedTry], confirmed: Set[Confirmed], *, after_m
     if last.has_other_snapshots:
         return Again.OTHER_SNAPSHOTS
     is_believed = _wants_snapshots(last) and Confirmed.NO_SNAPSHOTS in confirmed
-    return None if is_believed or last.again in (Again.ALONE, Again.OTHER_SEED) else Again.OTHER_SEED
+    if is_believed or last.again not in (None, Again.OTHER_SNAPSHOTS):
+        return None
+    leaves_a_try_alone = len(tries) + 1 < MAX_TRIES  # for a stall or a doubt that the company causes
+    return Again.OTHER_SEED_IN_COMPANY if Confirmed.MISSES in confirmed and leaves_a_try_alone else Again.OTHER_SEED
 
 
 def result_of(tries: Sequence[EndedTry], confirmed: Set[Confirmed]) -> TestResult:

@@ -226,7 +226,7 @@ class Suite:
         setup = replace(test.setup, suite=self.record.name, campaign=self.record.campaign)
         if not self.is_single:
             setup = replace(setup, name=test.name, reports_pass=False)
-        if job.again in (Again.OTHER_SEED, Again.OTHER_SNAPSHOTS):  # its name would select the first try
+        if job.again not in (None, Again.ALONE):  # its name would select the first try
             setup = replace(setup, repeat=self.command(test.config) if test.scenario is not None else setup.repeat)
         # A scenario that --faults names gets the options of the first default run, not those of a later one.
         elif job.again is None and setup.is_chosen and (test.scenario is None or self.config.faults != (DEFAULT,)):

@@ -97,6 +97,30 @@ def test_only_the_machine_is_excused_for_a_start_that_fails(tmp_path, monkeypatc
     assert str(error) in str([row.reason, *row.other_tries])
 
 
+@pytest.mark.parametrize(
+    ("later", "alone", "result"),
+    [
+        (["missed"], [False, False], "missed"),
+        (["passed"], [False, False], "passed"),
+        (["unknown", "passed"], [False, False, True], "passed"),
+        ([STALL, STALL], [False, False, True], "failed"),
+    ],
+)
+def test_after_three_misses_alone_a_miss_is_repeated_in_company(tmp_path, monkeypatch, later, alone, result):
+    names = ("restart", "lost-tail", "new-leader", "second-term")
+    tests = ScriptedTests(monkeypatch, {name: ["missed"] * 2 for name in names} | {names[3]: ["missed", *later]})
+    suite = Suite(Listing(RunConfig(seed=1, faults=names)), PlayTest(tmp_path), selection=Selection())
+    were_alone = {name: [] for name in names}
+    for job in iter(lambda: suite.next_job(()), None):
+        job.had_company = not job.is_alone
+        were_alone[job.given.name].append(job.is_alone)
+        suite.finish(job, InProcess().submit(job.task, job.given), InProcess())
+    assert list(were_alone.values()) == [[False, True]] * 3 + [alone]
+    assert final_record(suite).tests[3].result == result
+    first, second, *_ = tests.tries[names[3]]
+    assert first["config"].seed != second["config"].seed
+
+
 def test_the_reason_of_an_earlier_try_is_in_every_output(play, tmp_path):
     record, _ = play({"restart": ["unknown", "passed"]})
     stored = [path.read_text() for path in (tmp_path / store.SUITES).iterdir()]
