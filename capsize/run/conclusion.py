@@ -167,8 +167,7 @@ def _doubts(suite: Suite) -> tuple[str, ...]:
     """Return why the run proves too little, although no test may be unknown."""
     if suite.error is not None:
         return (str(suite.error),)
-    named = {name for names in suite.named.values() for name in names}
-    results = [each.played.result for name, each in suite.entries.items() if name in named or not each.test.is_extra]
+    results = [entry.played.result for entry in suite.counted]
     missed, tried = results.count(Result.MISSED), sum(each not in (Result.SKIPPED, Result.LEFT) for each in results)
     if suite.ended_by is not None and Result.LEFT in results:
         return (f"{results.count(Result.LEFT)} of {len(results)} tests had no turn: {suite.ended_by}",)

@@ -7,19 +7,13 @@ from dataclasses import dataclass, replace
 from capsize.history.suite_record import Result
 from capsize.run.loop import Job
 from capsize.run.result import TestResult
-from capsize.run.retries import (
-    MISSES_ALONE,
-    Again,
-    Confirmed,
-    EndedTry,
-    confirmed_by,
-    further_try,
-    result_of,
-    shared_resources,
-)
+from capsize.run.retries import Again, Confirmed, EndedTry, confirmed_by, further_try, result_of, shared_resources
 from capsize.run.test import Test, seed_for
 from capsize.run.workers import Workers
 from capsize.run.workers.clusters import ClusterWorkers
+
+MISSES_ALONE = 3
+"""If this many more repeated misses have missed alone than not, the system explains them better than the machine."""
 
 
 @dataclass(slots=True, eq=False)
@@ -62,22 +56,29 @@ class FurtherTries[T: Try]:
         foreign = workers.foreign_since(job.began_s) if isinstance(workers, ClusterWorkers) else frozenset[str]()
         job.tries += (EndedTry(result, job.had_company, job.again, bool(other_snapshots), foreign),)
         self.confirmed |= confirmed_by(job.tries)
-        self._misses_alone += job.again == Again.OTHER_SEED and result.result == Result.MISSED
-        if self._misses_alone >= MISSES_ALONE:
-            self.confirmed.add(Confirmed.MISSES)
+        if job.again == Again.OTHER_SEED:
+            self._misses_alone += 1 if result.result == Result.MISSED else -1
         if (shared := shared_resources(job.tries)) and isinstance(workers, ClusterWorkers):
             workers.stay_alone(f"all clusters use {min(shared)}")
         settled = [each for each in self.waiting if further_try(each.tries, self.confirmed) is None]
         self.waiting = deque(each for each in self.waiting if each not in settled)
-        for each in self.waiting:
-            if further_try(each.tries, self.confirmed) == Again.OTHER_SEED_IN_COMPANY:
-                each.again = Again.OTHER_SEED_IN_COMPANY
         again = further_try(job.tries, self.confirmed, after_miss=after_miss)
         if again is None or not any(self._matters(each.played) for each in job.tries):
             return self._with_results([job, *settled])
         test = _varied(job.given, again, len(job.tries), other_snapshots or {})
         self.waiting.append(replace(job, given=test, again=again, had_company=False))
         return self._with_results(settled)
+
+    @property
+    def misses_need_no_quiet(self) -> bool:
+        """Whether the system misses its states on a quiet machine, too."""
+        return self._misses_alone >= MISSES_ALONE
+
+    def repeat_misses_in_company(self) -> None:
+        """Let the tries that wait after a miss run side by side."""
+        for job in self.waiting:
+            if job.again == Again.OTHER_SEED:
+                job.again = Again.OTHER_SEED_IN_COMPANY
 
     def take(self, *, is_alone: bool) -> T | None:
         """Return the first waiting try of those that run alone, or of the others."""

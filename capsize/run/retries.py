@@ -15,8 +15,6 @@ from capsize.history.suite_record import Result
 from capsize.run.result import TestResult
 
 MAX_TRIES = 3
-MISSES_ALONE = 3
-"""After this many tests have missed their state alone, too, the system explains its misses better than the machine."""
 
 
 class Again(Enum):
@@ -28,6 +26,7 @@ class Again(Enum):
     OTHER_SEED = auto()
     """Alone, too."""
     OTHER_SEED_IN_COMPANY = auto()
+    """It does not count towards `MAX_TRIES`: a stall in it needs as many tries alone as any other."""
 
 
 class Confirmed(Enum):
@@ -36,8 +35,6 @@ class Confirmed(Enum):
     STALL = auto()
     FAILURE = auto()
     NO_SNAPSHOTS = auto()
-    MISSES = auto()
-    """The system misses states on a quiet machine, too, so a further try after a miss need not run alone."""
     SHARING = auto()
     """The clusters use the same file or port, so nothing counts against a test that had company."""
 
@@ -90,7 +87,7 @@ def further_try(tries: Sequence[EndedTry], confirmed: Set[Confirmed], *, after_m
         return None
     if last.played.result == Result.FAILED:
         return Again.ALONE
-    if len(tries) >= MAX_TRIES:
+    if sum(each.again != Again.OTHER_SEED_IN_COMPANY for each in tries) >= MAX_TRIES:
         return None
     if _open_stall(tries, confirmed) is not None:
         return Again.ALONE
@@ -102,10 +99,7 @@ def further_try(tries: Sequence[EndedTry], confirmed: Set[Confirmed], *, after_m
     if last.has_other_snapshots:
         return Again.OTHER_SNAPSHOTS
     is_believed = _wants_snapshots(last) and Confirmed.NO_SNAPSHOTS in confirmed
-    if is_believed or last.again not in (None, Again.OTHER_SNAPSHOTS):
-        return None
-    leaves_a_try_alone = len(tries) + 1 < MAX_TRIES  # for a stall or a doubt that the company causes
-    return Again.OTHER_SEED_IN_COMPANY if Confirmed.MISSES in confirmed and leaves_a_try_alone else Again.OTHER_SEED
+    return None if is_believed or last.again not in (None, Again.OTHER_SNAPSHOTS) else Again.OTHER_SEED
 
 
 def result_of(tries: Sequence[EndedTry], confirmed: Set[Confirmed]) -> TestResult:

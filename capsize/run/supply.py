@@ -161,6 +161,12 @@ class Suite:
         return 0.0 if self._began_s is None else time.monotonic() - self._began_s
 
     @property
+    def counted(self) -> list[Entry]:
+        """The entries that are the run's evidence: all but the extra tests that the user has not named."""
+        named = {name for names in self.named.values() for name in names}
+        return [entry for name, entry in self.entries.items() if name in named or not entry.test.is_extra]
+
+    @property
     def is_over(self) -> bool:
         """Whether no test runs, and none will."""
         return not (self._running or self._waiting or self._further.waiting or self._wants_more)
@@ -259,12 +265,20 @@ class Suite:
         self.entries[test.name] = replace(entry, test=test, tries=job.tries)
         for each, result in settled:
             self._settle(self.entries[each.given.name].test, result)
+        if self._further.misses_need_no_quiet and not self._can_misses_decide():
+            self._further.repeat_misses_in_company()
         if played.result == Result.LEFT or self.ended_by is not None:  # a signal may have reached only its worker
             self.end(str(played.reason))
         elif played.result == Result.FAILED and all(each is not job for each, _ in settled):
             line = warning(f"{test.name}: {played.anomaly}, to be confirmed by a try alone: {played.reason}")
             return replace(played, lines=(*played.lines, line))
         return played
+
+    def _can_misses_decide(self) -> bool:
+        """Return whether the run would be unknown if all open tests were missed."""
+        results = [entry.played.result for entry in self.counted if entry.played.result != Result.SKIPPED]
+        named = (self.entries[name].played.result for names in self.named.values() for name in names)
+        return Result.LEFT in named or 2 * (results.count(Result.MISSED) + results.count(Result.LEFT)) > len(results)
 
     def _other_snapshots(self, job: Try, played: TestResult) -> dict[str, str]:
         """Return the options that the scenario of a missed first try asks for."""

@@ -1,4 +1,4 @@
-"""With several tests at once, a stall, a miss and a doubt are believed only from a test that ran alone."""
+"""With several tests at once, a stall, a miss or a doubt decides a run only if its test ran alone."""
 
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -12,6 +12,7 @@ from capsize.config import RunConfig
 from capsize.errors import AdapterError, BackendError, NotReady
 from capsize.history import store
 from capsize.history.suite_record import Result
+from capsize.nemesis.scenario import SCENARIOS
 from capsize.report.ci_cases import case_of_run
 from capsize.report.junit import junit_xml
 from capsize.report.suite_text import suite_lines
@@ -97,6 +98,31 @@ def test_only_the_machine_is_excused_for_a_start_that_fails(tmp_path, monkeypatc
     assert str(error) in str([row.reason, *row.other_tries])
 
 
+def play_in_company(tmp_path, monkeypatch, scripts, selection=None):
+    """Play a test for each script. Return the record, and for each test whether each of its tries ran alone."""
+    names = [name for name, kind in SCENARIOS.items() if not kind.snapshots][: len(scripts)]
+    listing = Listing(RunConfig(seed=1, faults=tuple(names)))
+    names.sort(key=[job.given.name for job in all_first_tries(listing, tmp_path)].index)
+    ScriptedTests(monkeypatch, dict(zip(names, scripts, strict=True)))
+    suite = Suite(listing, PlayTest(tmp_path), selection=selection(names) if selection else Selection())
+    were_alone = {name: [] for name in names}
+    for job in iter(lambda: suite.next_job(()), None):
+        job.had_company = not job.is_alone
+        were_alone[job.given.name].append(job.is_alone)
+        suite.finish(job, InProcess().submit(job.task, job.given), InProcess())
+    record = final_record(suite)
+    results = {row.name: row.result for row in record.tests}
+    return record, [(results[name], were_alone[name]) for name in names]
+
+
+def all_first_tries(listing, root):
+    suite = Suite(listing, PlayTest(root), selection=Selection())
+    return iter(lambda: suite.next_job(()), None)
+
+
+ALWAYS_MISSED, PASSED, PASSED_ALONE = ("missed", "missed"), ("passed",), ("missed", "passed")
+
+
 @pytest.mark.parametrize(
     ("later", "alone", "result"),
     [
@@ -104,21 +130,27 @@ def test_only_the_machine_is_excused_for_a_start_that_fails(tmp_path, monkeypatc
         (["passed"], [False, False], "passed"),
         (["unknown", "passed"], [False, False, True], "passed"),
         ([STALL, STALL], [False, False, True], "failed"),
+        ([STALL, "passed", STALL], [False, False, True, True], "failed"),
+        ([STALL, "passed", "passed"], [False, False, True, True], "unknown"),
     ],
 )
 def test_after_three_misses_alone_a_miss_is_repeated_in_company(tmp_path, monkeypatch, later, alone, result):
-    names = ("restart", "lost-tail", "new-leader", "second-term")
-    tests = ScriptedTests(monkeypatch, {name: ["missed"] * 2 for name in names} | {names[3]: ["missed", *later]})
-    suite = Suite(Listing(RunConfig(seed=1, faults=names)), PlayTest(tmp_path), selection=Selection())
-    were_alone = {name: [] for name in names}
-    for job in iter(lambda: suite.next_job(()), None):
-        job.had_company = not job.is_alone
-        were_alone[job.given.name].append(job.is_alone)
-        suite.finish(job, InProcess().submit(job.task, job.given), InProcess())
-    assert list(were_alone.values()) == [[False, True]] * 3 + [alone]
-    assert final_record(suite).tests[3].result == result
-    first, second, *_ = tests.tries[names[3]]
-    assert first["config"].seed != second["config"].seed
+    _, tests = play_in_company(tmp_path, monkeypatch, [*[ALWAYS_MISSED] * 3, ("missed", *later), *[PASSED] * 4])
+    assert tests[:4] == [*[("missed", [False, True])] * 3, (result, alone)]
+
+
+@pytest.mark.parametrize(
+    ("before", "passes", "selection"),
+    [
+        pytest.param([PASSED_ALONE], 4, None, id="the machine causes misses"),
+        pytest.param([], 3, None, id="it would be the deciding miss"),
+        pytest.param([], 4, lambda names: Selection(("*", names[3])), id="the user has named it"),
+    ],
+)
+def test_a_miss_is_still_repeated_alone_if(tmp_path, monkeypatch, before, passes, selection):
+    scripts = [*before, *[ALWAYS_MISSED] * 3, PASSED_ALONE, *[PASSED] * passes]
+    record, tests = play_in_company(tmp_path, monkeypatch, scripts, selection)
+    assert (tests[len(before) + 3], record.exit_code) == (("passed", [False, True]), 0)
 
 
 def test_the_reason_of_an_earlier_try_is_in_every_output(play, tmp_path):
