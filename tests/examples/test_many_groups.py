@@ -1,4 +1,4 @@
-"""Kafka and Hazelcast are built from Maven, and a default run gives the verdict that their READMEs state."""
+"""Kafka and Hazelcast are built from Maven, and the commands of their READMEs give the stated verdicts."""
 
 import subprocess
 import sys
@@ -19,7 +19,7 @@ pytestmark = [
 ]
 
 
-def default_run(name: str, folder: Path, exit_code: int, *words: str) -> str:
+def run_example(name: str, folder: Path, exit_code: int, *words: str) -> str:
     argv = [sys.executable, "-m", "capsize", "run", "--system", str(EXAMPLES / name / f"{name}.toml"), "--seed", "1"]
     done = subprocess.run([*argv, *words], cwd=folder, capture_output=True, text=True, timeout=1200, check=False)
     expect_exit(done.returncode, exit_code, done.stdout + done.stderr)
@@ -28,13 +28,16 @@ def default_run(name: str, folder: Path, exit_code: int, *words: str) -> str:
 
 @pytest.mark.fuse
 def test_kafka_loses_writes_in_a_power_loss(tmp_path: Path) -> None:
-    assert "power-loss:all" in default_run("kafka", tmp_path, 1, "--backend", "local")
+    assert "power-loss:all" in run_example("kafka", tmp_path, 1, "-k", "random", "--backend", "local")
 
 
 @pytest.mark.docker
 def test_kafka_is_valid_with_fsync(tmp_path: Path) -> None:
-    assert default_run("kafka", tmp_path, 0, "--backend", "docker", "--opt", "flush=1").startswith("VALID")
+    output = run_example("kafka", tmp_path, 0, "-k", "random", "--backend", "docker", "--opt", "flush=1")
+    assert output.startswith("VALID")
+    history = (tmp_path / "store" / "latest" / "history.jsonl").read_text()
+    assert '"f":"power-loss:all"' in history
 
 
 def test_hazelcast_is_valid(tmp_path: Path) -> None:
-    assert default_run("hazelcast", tmp_path, 0, "--backend", "local").startswith("VALID")
+    assert run_example("hazelcast", tmp_path, 0, "--backend", "local").startswith("VALID")
