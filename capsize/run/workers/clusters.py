@@ -4,7 +4,8 @@ The first run of each system is made alone, in this process. It shows what a clu
 ports or files. A user's server may touch those only later, so its clusters are inspected in turn until the end.
 
 The cost is the load of the whole machine for each running cluster: so it includes containers, and if
-other programs leave too little for the runs, fewer are started.
+other programs leave too little for the runs, fewer are started. It is averaged over at least the length of a run,
+because some servers need far more to start than to serve.
 """
 
 import itertools
@@ -34,7 +35,9 @@ from capsize.test.interrupts import EndedEarly
 from capsize.test.plan.missing_hooks import is_users_own
 
 SAMPLE_S = 0.5
-MIN_SAMPLES, MAX_SAMPLES = 2, 16
+MIN_SAMPLES = 2
+MIN_WINDOW = 16
+"""The load is the mean of this many samples, or of as many as the last run alone took."""
 USABLE_SHARE = 0.8
 """The rest of processors and memory is for bursts, such as the start of a cluster. A starved run tests less."""
 OVERBOOKED_SHARE = 1.1
@@ -101,7 +104,7 @@ class ClusterWorkers:
         by_system = {config.system: config for config in configs}
         self._systems, self._number = frozenset(by_system), number
         self._free_bytes = machine.free_bytes()
-        self._samples: deque[Sample] = deque(maxlen=MAX_SAMPLES)
+        self._samples: deque[Sample] = deque(maxlen=MIN_WINDOW)
         self._processes = Processes(1)
         self._running: set[Future[Any]] = set()
         self._is_parallel = False
@@ -175,8 +178,10 @@ class ClusterWorkers:
             self._log(f"workers   one cluster at a time: {reason}")
 
     def _run_alone[RESULT](self, task: Task[Any, RESULT], given: Any) -> Future[RESULT]:
-        self._inspections = []
+        self._inspections, self._samples = [], deque(self._samples)
+        earlier = len(self._samples)
         future = InProcess().submit(task, given)
+        self._samples = deque(self._samples, maxlen=max(MIN_WINDOW, len(self._samples) - earlier))
         if len(self._inspections) >= MIN_SAMPLES and future.exception() is None:
             self._inspected.append(set[str]().union(*self._inspections))
             self._decide_isolation()

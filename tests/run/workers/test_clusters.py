@@ -86,6 +86,23 @@ def test_only_a_resource_of_two_runs_is_fixed(monkeypatch: pytest.MonkeyPatch, u
     assert ["port 7001" in line for line in lines] == ([True] if size == 1 else [])
 
 
+@pytest.mark.parametrize(("cores_at_start", "size"), [(2.0, 2), (0.2, 8)])
+def test_the_start_of_a_cluster_counts_for_its_cost(monkeypatch, cores_at_start, size):
+    cluster = SimpleNamespace(all=lambda _: [{}], owner=ProcessIdentity.this(), ended=False)
+    monkeypatch.setattr(clusters, "run_manifests", lambda: [cluster])
+    monkeypatch.setattr(clusters, "foreign_resources", lambda run: set())
+    monkeypatch.setattr(ClusterWorkers, "_measure", lambda self: None)
+
+    def execute(loads):
+        for turn, busy_cores in enumerate(loads):
+            workers._sample(turn, turn * clusters.SAMPLE_S, busy_cores)
+
+    machine = SimpleNamespace(**vars(IDLE) | {"cores": 2.0})
+    with closing(ClusterWorkers([RunConfig(seed=1)], machine, print, overbook=True)) as workers:
+        workers.submit(SimpleNamespace(execute=execute), [cores_at_start] * 90 + [0.2] * 50).result()
+        assert workers.size == size
+
+
 def test_later_runs_go_to_other_processes(monkeypatch: pytest.MonkeyPatch) -> None:
     with after_runs(monkeypatch, [set()], []) as workers:
         assert workers.submit(Pid(), None).result(60) != os.getpid()
