@@ -249,6 +249,8 @@ class Suite:
         """Take the result of a try, and return it."""
         self._running -= 1
         played, entry = self._result_of(future), self.entries[job.given.name]
+        if played.result == Result.LEFT and self.ended_by is not None:  # the worker knows only the signal that it got
+            played = replace(played, reason=self.ended_by)
         self._unusable.update(played.unusable)
         if played.finished is not None:
             for trouble in troubles_of(played.finished.verdict):

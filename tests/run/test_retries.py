@@ -25,6 +25,7 @@ from capsize.run.runs import Runs
 from capsize.run.selection import Selection
 from capsize.run.supply import Suite
 from capsize.run.workers import InProcess
+from capsize.test.interrupts import EndedEarly
 
 STALL = "majority-stalled"
 
@@ -96,6 +97,16 @@ def test_only_the_machine_is_excused_for_a_start_that_fails(tmp_path, monkeypatc
     row = final_record(suite).tests[1]
     assert row.result == result
     assert str(error) in str([row.reason, *row.other_tries])
+
+
+def test_a_test_that_the_run_ends_is_left_for_the_reason_of_the_run(tmp_path, monkeypatch):
+    ScriptedTests(monkeypatch, {"restart": ["lost-write"], "lost-tail": [EndedEarly("interrupted by SIGTERM")]})
+    listing = Listing(RunConfig(seed=1, faults=("restart", "lost-tail"), stop_at_anomaly=True))
+    suite = Suite(listing, PlayTest(tmp_path), selection=Selection())
+    for job in list(iter(lambda: suite.next_job(()), None)):
+        suite.finish(job, InProcess().submit(job.task, job.given), InProcess())
+    row = final_record(suite).tests[1]
+    assert (row.result, row.reason) == ("left", "--stop-at-anomaly ended the run")
 
 
 def play_in_company(tmp_path, monkeypatch, scripts, selection=None):
