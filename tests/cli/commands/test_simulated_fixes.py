@@ -161,7 +161,7 @@ def test_fresh_runs_of_a_script_differ_in_their_timing_or_their_fault():
 def test_shrink_improves_the_file_of_a_finding_without_its_run(path):
     shutil.rmtree("store")
     before = json.loads(path.read_text())
-    assert invoke(["shrink", str(path), "--workers", "1", "--for", "20s"]) == 0
+    assert invoke(["shrink", str(path), "--workers", "1"]) == 0
     after = json.loads(path.read_text())
     assert list(path.parent.iterdir()) == [path]
     assert after["came_back"] > before["came_back"]
