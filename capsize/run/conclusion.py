@@ -20,7 +20,7 @@ from capsize.report.text import operations_of
 from capsize.run.library import PREFIX
 from capsize.run.next_step import next_step
 from capsize.run.result import TestResult
-from capsize.run.supply import Entry, Suite
+from capsize.run.supply import Entry, Suite, are_too_many_missed
 from capsize.run.test import RANDOM
 from capsize.test.plan.setup import LastCheck
 from capsize.test.runner import Finished
@@ -176,7 +176,7 @@ def _doubts(suite: Suite) -> tuple[str, ...]:
     passes = PASSES if suite.stand_in is None else (*PASSES, Result.PLAYED)  # a shard may have only such tests
     if not any(result in passes for result in results):
         return ("no test passed",)
-    if 2 * missed > tried:
+    if are_too_many_missed(missed, tried):
         return (f"{missed} of the {tried} tests that apply were missed",)
     return tuple(_unmet_wishes(suite))
 

@@ -280,7 +280,8 @@ class Suite:
         """Return whether the run would be unknown if all open tests were missed."""
         results = [entry.played.result for entry in self.counted if entry.played.result != Result.SKIPPED]
         named = (self.entries[name].played.result for names in self.named.values() for name in names)
-        return Result.LEFT in named or 2 * (results.count(Result.MISSED) + results.count(Result.LEFT)) > len(results)
+        at_worst = results.count(Result.MISSED) + results.count(Result.LEFT)
+        return Result.LEFT in named or are_too_many_missed(at_worst, len(results))
 
     def _other_snapshots(self, job: Try, played: TestResult) -> dict[str, str]:
         """Return the options that the scenario of a missed first try asks for."""
@@ -342,6 +343,11 @@ class Suite:
         left = TestResult(Result.LEFT, self.ended_by)
         for job, result in (*self._further.give_up(), *((job, left) for job in unplayed)):
             self._settle(self.entries[job.given.name].test, result)
+
+
+def are_too_many_missed(missed: int, tried: int) -> bool:
+    """Return whether a run with this many missed tests proves too little to be valid."""
+    return 2 * missed > tried
 
 
 def _unplayed(test: Test) -> TestResult:

@@ -114,13 +114,15 @@ def play_in_company(tmp_path, monkeypatch, scripts, selection=None):
     names = [name for name, kind in SCENARIOS.items() if not kind.snapshots][: len(scripts)]
     listing = Listing(RunConfig(seed=1, faults=tuple(names)))
     names.sort(key=[job.given.name for job in all_first_tries(listing, tmp_path)].index)
-    ScriptedTests(monkeypatch, dict(zip(names, scripts, strict=True)))
+    tests = ScriptedTests(monkeypatch, dict(zip(names, scripts, strict=True)))
     suite = Suite(listing, PlayTest(tmp_path), selection=selection(names) if selection else Selection())
     were_alone = {name: [] for name in names}
     for job in iter(lambda: suite.next_job(()), None):
         job.had_company = not job.is_alone
         were_alone[job.given.name].append(job.is_alone)
         suite.finish(job, InProcess().submit(job.task, job.given), InProcess())
+    for first, *further in tests.tries.values():
+        assert all(first["config"].seed != each["config"].seed for each in further)
     record = final_record(suite)
     results = {row.name: row.result for row in record.tests}
     return record, [(results[name], were_alone[name]) for name in names]
