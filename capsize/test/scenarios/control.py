@@ -3,7 +3,7 @@
 import statistics
 from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping
 from concurrent.futures import Future
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import replace
 from typing import Any, Literal
 
@@ -437,13 +437,14 @@ class ClusterControl:
             self.sleep(self.sender.retry_s / 3 if self.sender.clients.start_s else POLL_S)
             yield node.name
 
-    def append_entry(self, leader: Node) -> None:
-        """Make the leader append one entry by sending a probe write, and wait briefly for the answer."""
+    def append_entry(self, leader: Node, within_s: float = ENTRY_S) -> bool:
+        """Make the leader append one entry by sending a probe write; return whether it was acknowledged in time."""
         group, groups = self.group or self.test.cluster.main_group, self.test.groups
         probes = next((each for each in groups.current() if each.group == group), groups.whole)
         through = (probes.limits.with_clients([leader.name]) or probes.limits.with_clients(probes.nodes))[0]
         written = self.beside(lambda: probes.probe(Duty(), through))
-        self.until(written.done, ENTRY_S + self.sender.clients.start_s, "a write")
+        self.until(written.done, within_s + self.sender.clients.start_s, "a write")
+        return written.done() and written.result() is None
 
     # -- faults and steps --------------------------------------------------------------------------------------------
     @block
@@ -458,6 +459,16 @@ class ClusterControl:
         with self.nemesis.healing(self.nemesis.begin(partition)) as injected:
             yield injected
             self.nemesis.confirm(injected)
+
+    def commit_with(self, node: Nodes) -> bool:
+        """Return whether an entry commits in a bare majority with this voter. If so, its disk has all earlier ones."""
+        __tracebackhide__ = True
+        leader = self.leader()
+        spare = self.others(node, leader)[: (len(self.voters()) - 1) // 2]
+        if spare and not self.can("partition"):
+            return False
+        with self.cut(spare) if spare else nullcontext():
+            return self.append_entry(leader, self.test.probes.limits.usual_s)
 
     def restart(self, nodes: Nodes, *, wait: bool = False) -> None:
         """Kill nodes, and start them again. With `wait`, return only when each of them reports a role."""

@@ -83,7 +83,9 @@ def restart_from_snapshot(session: Session) -> None:
         call.result()
     event = "restarted from a snapshot" if watch.took_snapshot() else "restarted after it was asked for a snapshot"
     session.caught_up(node)  # or the leader sends it a snapshot after the restart, which repairs it
-    watch, base = session.watch(node), session.status(node).base_index
+    # The status may show a snapshot that a kill would lose. If the leader sent it again, base_index would be the same.
+    is_stored = session.status(node).base_index is not None and session.commit_with(node)
+    watch, base = session.watch(node), session.status(node).base_index if is_stored else None
     session.restart(node)
     session.lead(node)
     if (is_replaced := watch.took_snapshot()) is None:
