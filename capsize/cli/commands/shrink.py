@@ -19,11 +19,11 @@ from capsize.errors import UsageError
 from capsize.finding.file import FILE, Finding
 from capsize.finding.issue import write_up
 from capsize.finding.rate import Tally
-from capsize.finding.replay import with_changes
+from capsize.finding.replay import replay_finding, with_changes
 from capsize.finding.reproducer import RealReproducer
 from capsize.finding.shrink.destination import Destination
 from capsize.finding.shrink.session import Shrinking
-from capsize.finding.shrink.source import failure_in, fresh_failure, stored_failure
+from capsize.finding.shrink.source import failure_in, replayed_failure, stored_failure
 from capsize.finding.shrink.tries import tally_of
 from capsize.finding.sources import (
     read_finding,
@@ -88,11 +88,15 @@ def shrink(
             raise UsageError(f"--anomaly: {path} is a finding, which has only one anomaly; name its run instead")
         finding, out = with_changes(read_finding(path), system, changes, backend), out or str(path)
         with Progress(quiet=quiet) as progress:
-            failure = stored_failure(finding, store) or fresh_failure(finding, store, seconds, workers, progress.log)
-            if failure is None:
-                refresh_index(store)
-                progress.answer(_not_reproduced(finding, path, as_json=as_json))
-                return 2
+            if (failure := stored_failure(finding, store)) is None:
+                # A simulated replay tries fresh seeds only for a changed program.
+                replay = replay_finding(
+                    finding, store, changed=finding.exact, seconds=seconds, workers=workers, log=progress.log
+                )
+                if (failure := replayed_failure(finding, replay, store)) is None:
+                    refresh_index(store)
+                    progress.answer(_not_reproduced(finding, path, replay.runs, as_json=as_json))
+                    return 2
         (folder, finding), seconds = failure, max(0.0, seconds - (time.monotonic() - began_s))
     file = None if out is None else Path(out)
     if out is not None and (out.endswith("/") or Path(out).is_dir()):
@@ -102,10 +106,12 @@ def shrink(
     return 0 if shrunk.has_reproduced else 2
 
 
-def _not_reproduced(finding: Finding, path: Path, *, as_json: bool) -> str:
+def _not_reproduced(finding: Finding, path: Path, tries: int, *, as_json: bool) -> str:
     """Return the answer for the file of a finding whose bug did not show."""
     if not as_json:
-        return terminal_line(f"UNKNOWN  {finding.anomaly} did not reproduce this time, so {path} stays as it is")
+        tried = f"did not reproduce in {count(tries, 'try', 'tries')}"
+        result = tried if tries else "had no try before the replay ended"
+        return terminal_line(f"UNKNOWN  {finding.anomaly} {result}, so {path} stays as it is")
     data = _summary(finding, finding, str(path)) | {"schedule": "", "repeat": _replay_command(finding, str(path))}
     return json.dumps({"version": 1, "command": "shrink", **data})
 

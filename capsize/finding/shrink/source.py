@@ -1,13 +1,13 @@
 """Finds the failed run from which `capsize shrink` starts."""
 
-from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 
 from capsize.errors import UsageError
+from capsize.finding.confirmation import Replay
 from capsize.finding.file import FILE, Finding
 from capsize.finding.outcome import related_anomalies
-from capsize.finding.replay import RUNS, replay_finding
+from capsize.finding.replay import RUNS
 from capsize.finding.reproducer import SimulatedReproducer
 from capsize.finding.sources import (
     failed_run,
@@ -52,12 +52,8 @@ def stored_failure(finding: Finding, root: Path) -> tuple[Path, Finding] | None:
     return None if name is None else (folder, replace(finding_of_run(folder, name), origin=finding.origin))
 
 
-def fresh_failure(
-    finding: Finding, root: Path, seconds: float, workers: str, log: Callable[[str], object]
-) -> tuple[Path, Finding] | None:
-    """Replay a finding until its bug shows. Return that run and its finding; None if the bug did not show."""
-    # A simulated replay tries fresh seeds only for a changed program.
-    replay = replay_finding(finding, root, changed=finding.exact, seconds=seconds, workers=workers, log=log)
+def replayed_failure(finding: Finding, replay: Replay, root: Path) -> tuple[Path, Finding] | None:
+    """Return the run of a replay that showed the finding's bug, and that run's finding; None if no run did."""
     if replay.last is None or not replay.came_back:
         return None
     folder, reproducer = root / RUNS / replay.last.run, finding.reproducer

@@ -5,6 +5,7 @@ import random
 import shutil
 from itertools import islice
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -17,6 +18,7 @@ from capsize.hunt.session import Hunt
 from capsize.hunt.supply import Limits, run_hunt
 from capsize.run.testbeds.scripts import load_scripts, trials_of
 from capsize.run.testbeds.simulated import close_drivers, simulated_testbed
+from capsize.test.interrupts import EndedEarly
 
 pytestmark = pytest.mark.slow
 
@@ -175,3 +177,13 @@ def test_shrink_leaves_the_file_of_a_fixed_bug_as_it_is(path, capsys):
     assert invoke(["shrink", str(path), "--workers", "1", "--json"]) == 2
     assert json.loads(capsys.readouterr().out)["finding"] == str(path)
     assert path.read_text() == before
+
+
+def test_shrink_says_whether_it_has_tried_a_bug_that_did_not_show(path, capsys, monkeypatch):
+    Path("primary.py").write_text(SOUND)
+    capsys.readouterr()
+    assert invoke(["shrink", str(path), "--workers", "1"]) == 2
+    assert "did not reproduce in " in capsys.readouterr().out
+    monkeypatch.setattr("capsize.finding.replay._Session.run_simulated", Mock(side_effect=EndedEarly))
+    assert invoke(["shrink", str(path), "--workers", "1"]) == 2
+    assert "had no try before the replay ended" in capsys.readouterr().out
