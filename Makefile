@@ -30,7 +30,7 @@ LINTS   := lint-pyright lint-mypy lint-mypy-macos lint-pyright-macos lint-import
 # Without stored bytecode, each start of capsize compiles it again, and so does each of pytest's workers with all tests.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: help install campaign test test-slow test-long test-share constraints real-round computing-round promises docs pages lint $(LINTS) measure mutation siege image-base clean
+.PHONY: help install campaign test test-slow test-long test-share constraints real-round computing-round alone-round promises docs pages lint $(LINTS) measure mutation siege image-base clean
 
 help:            ## show this list
 	@grep -hE '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed 's/:.*##/\t/' | expand -t 20
@@ -44,28 +44,32 @@ test: $(VENV)/.dev           ## the tests before each commit; ARGS=tests/checker
 	$(PYTEST) -m "not slow and not long" $(ARGS)
 
 test-slow: $(VENV)/.dev      ## the other tests of .ci/run: golden files, oracles, real clusters
-	@$(MAKE) $(BOTH_ROUNDS) MARKS="slow and not long"
+	@$(MAKE) $(BOTH_ROUNDS) MARKS="slow and not long"; both=$$?; \
+	$(MAKE) --no-print-directory alone-round MARKS="slow and not long" && [ $$both = 0 ]
 
 test-long: $(VENV)/.dev      ## what does not fit into .ci/run: compilers, known bugs, further variants, the siege
 	@# The variants keep all cores busy, and would starve the other tests. A known bug mostly waits, but runs alone
 	@# among the real tests: it has two clusters, and its schedule needs their usual timing.
 	@$(MAKE) --no-print-directory real-round MARKS="long and not known_bug" LIMIT_S=3600; variants=$$?; \
-	$(MAKE) $(BOTH_ROUNDS) MARKS="long and (known_bug or not ($(REAL)))" LIMIT_S=3600 REAL_JOBS=1 && [ $$variants = 0 ]
+	$(MAKE) $(BOTH_ROUNDS) MARKS="long and (known_bug or not ($(REAL)))" LIMIT_S=3600 REAL_JOBS=1; both=$$?; \
+	$(MAKE) --no-print-directory alone-round MARKS=long && [ $$variants$$both = 00 ]
 
-# A known bug, or one of these tests alone, can take ten minutes. So can a default run of the reference Raft.
+# A known bug, a test marked `alone`, or one of these tests can take ten minutes.
 LONGEST := tests/soak tests/examples/test_jobs.py tests/examples/test_checkpoint.py tests/examples/test_many_groups.py \
            tests/cluster/containers/test_real_systems.py tests/cli/commands/test_shrink_and_replay.py
-DEFAULT_RUNS := tests/cluster/systems/test_raft_quirks.py::test_a_default_run_is_valid \
-                tests/e2e/test_main_job.py::test_the_clean_raft_is_valid
 # Some of their long rows depend on races that a busy machine loses.
 RACES := tests/selftest/test_rule_tests.py::test_a_test_fails_on_its_mutant
 test-share: $(VENV)/.dev     ## one minute of the long tests, chosen by the commit; COMMIT=… repeats those of a CI run
-	$(BIN)/python -m pytest --verbose --timeout 1200 -m "long and not known_bug" $(LONGEST:%=--ignore=%) \
-	  $(DEFAULT_RUNS:%=--deselect=%) --deselect=$(RACES) --share=$(COMMIT) $(ARGS)
+	$(BIN)/python -m pytest --verbose --timeout 1200 -m "long and not known_bug and not alone" $(LONGEST:%=--ignore=%) \
+	  --deselect=$(RACES) --share=$(COMMIT) $(ARGS)
 
 # Exit code 5: ARGS left a round without tests.
 real-round:
-	$(PYTEST) --numprocesses $(REAL_JOBS) --timeout $(LIMIT_S) -m "$(MARKS) and ($(REAL))" $(ARGS) || [ $$? = 5 ]
+	$(PYTEST) --numprocesses $(REAL_JOBS) --timeout $(LIMIT_S) -m "$(MARKS) and ($(REAL)) and not alone" $(ARGS) || [ $$? = 5 ]
+
+# A default run fills all cores with clusters. Beside other tests they starve, and each stall is waited out and tried again.
+alone-round:
+	$(PYTEST) --numprocesses 0 -m "$(MARKS) and alone" $(ARGS) || [ $$? = 5 ]
 
 # At a low priority, these tests use the time in which real clusters wait. They print when they end.
 # At the lowest one, their drivers would starve and miss their timeouts. Even so, a test may take several times as long.

@@ -27,6 +27,7 @@ WORK = {
     "share": ["make test-share"],
     "real": ["make real-round"],
     "computing": ["make computing-round"],
+    "alone": ["make alone-round"],
 }
 """For each stage, a part of each of its commands."""
 
@@ -95,6 +96,7 @@ def test_a_stage_does_only_its_own_work_and_prepares_what_it_needs(ci, stages):
         ("share", "test-share"),
         ("real", "real-round"),
         ("computing", "computing-round"),
+        ("alone", "alone-round"),
     ],
 )
 def test_a_failure_names_its_stage_and_the_others_still_run(ci, stage, fails):

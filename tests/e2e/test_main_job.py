@@ -27,7 +27,12 @@ BACKENDS = [
 
 
 def capsize(*words: str | Path, within_s: float = 240) -> subprocess.CompletedProcess[str]:
-    return subprocess.run([*CAPSIZE, *map(str, words)], capture_output=True, text=True, timeout=within_s, check=False)
+    command = [*CAPSIZE, *map(str, words)]
+    try:
+        return subprocess.run(command, capture_output=True, text=True, timeout=within_s, check=False)
+    except subprocess.TimeoutExpired as error:  # its progress tells a hang from a slow machine
+        error.add_note((error.stderr or b"").decode(errors="replace"))
+        raise
 
 
 def run(backend: str, store: Path, *words: str, expect: int) -> tuple[dict[str, Any], str]:
@@ -52,6 +57,7 @@ def leftovers(store):
     return found + [label for label in labels if label in Path("/proc/mounts").read_text()]
 
 
+@pytest.mark.alone
 @pytest.mark.timeout(1800)
 @pytest.mark.parametrize("backend", BACKENDS)
 def test_the_clean_raft_is_valid_and_every_test_has_its_turn(backend: str, tmp_path: Path) -> None:

@@ -69,6 +69,7 @@ def test_each_quirk_is_in_one_group():
 
 
 @pytest.mark.long
+@pytest.mark.alone
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize("quirks", TOGETHER, ids=lambda quirks: quirks[0])
 def test_a_default_run_is_valid(quirks, tmp_path):
