@@ -73,6 +73,10 @@ class NotReady(AdapterError):
     """The cluster did not start in time."""
 
 
+class Starved(NotReady):
+    """The cluster did not start in time, on a machine that had hardly any free CPU."""
+
+
 class DefiniteError(Exception):
     """Raise this in a client only if the system surely did not execute the operation, and never will."""
 

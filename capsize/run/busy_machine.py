@@ -8,7 +8,7 @@ from capsize.checker.cluster.health import was_not_undone
 from capsize.checker.failure_reasons import REASONS, reason_of
 from capsize.checker.liveness import progress
 from capsize.checker.liveness.service import MAY_BE_HONEST
-from capsize.errors import BackendError, CapsizeError
+from capsize.errors import BackendError, CapsizeError, Starved
 from capsize.history import load_history, store
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.json_object import JsonObject
@@ -25,7 +25,7 @@ DOUBTS = {
 
 def can_cause_error(error: CapsizeError) -> bool:
     """Return whether a busy machine can keep a test from running in this way. A server that panics is no such case."""
-    return isinstance(error, BackendError) or crashed.HOST_LACKED.search(str(error)) is not None
+    return isinstance(error, BackendError | Starved) or crashed.HOST_LACKED.search(str(error)) is not None
 
 
 def can_cause_doubts(verdict: Verdict, folder: Path) -> bool:

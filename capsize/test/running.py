@@ -19,7 +19,7 @@ from pathlib import Path
 from capsize.analysis.analyze import import_checkers
 from capsize.checker.cluster.expectations import EXPECTATION
 from capsize.checker.cluster.leaked_cuts import PROXY_BYPASSED
-from capsize.checker.cluster.trouble import COPY_LACKS, PART_ENDED
+from capsize.checker.cluster.trouble import COPY_LACKS, PART_ENDED, describe_starved
 from capsize.checker.liveness.limits import ELECTIONS
 from capsize.checker.liveness.member_changes import MemberChanges
 from capsize.cluster.client import in_background
@@ -28,7 +28,16 @@ from capsize.cluster.probe_requests import ProbeRequests
 from capsize.cluster.runs_images import RunsImages
 from capsize.cluster.system import open_ports
 from capsize.config import RunConfig
-from capsize.errors import AdapterError, BackendError, CapsizeError, HistoryError, NotReady, StoreError, in_words
+from capsize.errors import (
+    AdapterError,
+    BackendError,
+    CapsizeError,
+    HistoryError,
+    NotReady,
+    Starved,
+    StoreError,
+    in_words,
+)
 from capsize.history import store
 from capsize.history.clock import MonotonicClock
 from capsize.history.recorder import Recorder
@@ -42,6 +51,7 @@ from capsize.supervisor import SupervisedThread, Supervisor, UnexpectedEnd
 from capsize.test.clients.client_process import ClientProcesses
 from capsize.test.clients.pool import ClientPool
 from capsize.test.clients.warm_up import warm_up_programs
+from capsize.test.evidence.hosts import find_starved
 from capsize.test.evidence.members import agreed_voters, ask_members, record_refused_members
 from capsize.test.evidence.removal import collect_logs_for_error, remove_cluster
 from capsize.test.interrupts import Interrupted, Interruption
@@ -190,7 +200,11 @@ class RunningTest:
             with self.waiter.measure("the first leader"):
                 self._ready_s = self._wait_ready()
         except (AdapterError, BackendError) as error:
-            raise type(error)(f"{error}{collect_logs_for_error(cluster, self.record.nodes_folder)}") from error
+            starved = find_starved(cluster) if isinstance(error, NotReady) else None
+            logs = collect_logs_for_error(cluster, self.record.nodes_folder)
+            if starved:
+                raise Starved(f"{error}; {describe_starved(*starved)}{logs}") from error
+            raise type(error)(f"{error}{logs}") from error
         self._advance_plan(with_upgrade_postponed(plan_for_running_servers(self.plan, cluster)))
         self.record.add_running_servers(self.plan, cluster)
         self.record.write_schedule(self.plan.schedule)

@@ -213,11 +213,15 @@ def _stops(timeline: Timeline) -> Iterator[Trouble]:
         yield Trouble(Kind.STOPPED, line.time_ns - round(clock_s * 1e9), line.time_ns, reason)
 
 
+def describe_starved(node: object, cpus: object) -> str:
+    """Say what a measurement on the host of this node has shown."""
+    return f"the machine was busy: a process beside {node} got only {cpus} of a processor"
+
+
 def _starvation(timeline: Timeline, start_ns: int, end_ns: int) -> Iterator[Trouble]:
     advice = "use an idle machine, or a lower --rate"
     for line in timeline.lines(STARVED):  # one measurement, for all that is missing after the last heal
-        node, cpus = line.value.get("node"), line.value.get("cpus")
-        reason = f"the machine was busy: a process beside {node} got only {cpus} of a processor; {advice}"
+        reason = f"{describe_starved(line.value.get('node'), line.value.get('cpus'))}; {advice}"
         yield Trouble(Kind.PROCESSOR, timeline.began_ns("recover") or 0, END_NS, reason)
     shares = {
         line.time_ns: share

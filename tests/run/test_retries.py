@@ -9,7 +9,7 @@ import pytest
 from scripted_tests import ScriptedTests
 
 from capsize.config import RunConfig
-from capsize.errors import AdapterError, BackendError, NotReady
+from capsize.errors import AdapterError, BackendError, NotReady, Starved
 from capsize.history import store
 from capsize.history.suite_record import Result
 from capsize.nemesis.scenario import SCENARIOS
@@ -83,6 +83,7 @@ def test_what_a_busy_machine_can_cause_is_repeated_alone(play, endings, result, 
     [
         (AdapterError("every node's process has ended: panic"), "unknown"),
         (NotReady("a write was not accepted"), "unknown"),
+        (Starved("a write was not accepted; the machine was busy"), "passed"),
         (AdapterError("every node's process has ended: address already in use"), "passed"),
         (BackendError("the engine did not answer"), "passed"),
     ],

@@ -17,7 +17,14 @@ def unreachable(cluster: Cluster) -> list[str]:
 
 
 def detect_starvation(cluster: Cluster, recorder: Recorder) -> None:
-    """Record the first host that has hardly any free CPU: there, missing answers are not the system's fault."""
+    """Record a starved host: there, missing answers are not the system's fault."""
+    if starved := find_starved(cluster):
+        node, cpus = starved
+        recorder.nemesis("starved", {"node": node, "cpus": cpus})
+
+
+def find_starved(cluster: Cluster) -> tuple[str, float] | None:
+    """Return the first node whose host has hardly any free CPU, and the share of a processor that it has."""
     looked: set[str] = set()
     for node in cluster.nodes:
         with contextlib.suppress(BackendError):  # `unreachable` reports lost nodes
@@ -26,8 +33,8 @@ def detect_starvation(cluster: Cluster, recorder: Recorder) -> None:
             looked.add(node.boot)
             cpus = node.agent.limits.burn(1.0)
             if cpus < STARVED_CPUS:
-                recorder.nemesis("starved", {"node": node.name, "cpus": round(cpus, 3)})
-                return
+                return node.name, round(cpus, 3)
+    return None
 
 
 def is_running(node: Node) -> bool:
